@@ -3,9 +3,7 @@
 
 #define RECIPIENT_BACKUP "backup"
 
-/* Decodes a record; the caller owns the result. Returns NULL if the record has a different subject
- * or cannot be decoded. */
-static void *decode(const struct backup_record *record, enum subject_id subject)
+void *record_decode(const struct backup_record *record, enum subject_id subject)
 {
 	void *object = NULL;
 
@@ -33,7 +31,7 @@ void record_list_remove_members(struct record_list *list, const struct record_li
 {
 	for (size_t i = 0; i < saved->count; i++) {
 		_cleanup_(member_freep) struct member *member =
-			decode(&saved->items[i], SUBJECT_MEMBER);
+			record_decode(&saved->items[i], SUBJECT_MEMBER);
 		struct member removed;
 
 		if (!member)
@@ -99,7 +97,8 @@ void record_list_seal(struct record_list *list, const char *private_key, const c
 {
 	for (size_t i = 0; i < list->count; i++) {
 		struct backup_record *record = &list->items[i];
-		_cleanup_(secret_freep) struct secret *secret = decode(record, SUBJECT_SECRET);
+		_cleanup_(secret_freep) struct secret *secret =
+			record_decode(record, SUBJECT_SECRET);
 
 		if (!secret ||
 		    !seal_secret(secret, private_key, RECIPIENT_BACKUP, backup_key, unopened))
@@ -127,7 +126,7 @@ void record_list_share_secrets(struct record_list *list, const struct record_lis
 
 	for (size_t i = 0; i < saved->count; i++) {
 		_cleanup_(secret_freep) struct secret *secret =
-			decode(&saved->items[i], SUBJECT_SECRET);
+			record_decode(&saved->items[i], SUBJECT_SECRET);
 		bool changed;
 
 		if (!secret)

@@ -222,6 +222,9 @@ DEFINE_CLEANUP(struct backup_file, backup_file_free);
 
 /* --- backup-records.c (pure) */
 
+/* Decodes a record; the caller owns the result. Returns NULL if the record has a different subject
+ * or cannot be decoded. */
+void *record_decode(const struct backup_record *record, enum subject_id subject);
 /* Seals the secrets in `list` to the backup's key. If `private_key` (may be NULL) cannot decrypt
  * every version of a secret, the secret's name is added to *unopened. */
 void record_list_seal(struct record_list *list, const char *private_key, const char *backup_key,

@@ -138,7 +138,7 @@ static int save_namespaces(struct run *run, struct failure *failure)
 
 	for (size_t i = 0; i < list.count; i++) {
 		_cleanup_(head_freep) struct head *head =
-			catalogue_record(&list.items[i], SUBJECT_NAMESPACE);
+			record_decode(&list.items[i], SUBJECT_NAMESPACE);
 		char *ns = NULL;
 
 		if ((!head || head->n_services || head->n_volumes) &&
@@ -275,7 +275,7 @@ static int save_log(struct run *run, struct failure *failure)
 		r = read_records(run, &unopened, failure);
 	for (size_t i = 0; r == 0 && i < catalogue->records.count; i++) {
 		_cleanup_(secret_freep) struct secret *secret =
-			catalogue_record(&catalogue->records.items[i], SUBJECT_SECRET);
+			record_decode(&catalogue->records.items[i], SUBJECT_SECRET);
 
 		if (secret)
 			check_secret(run, secret, &usable);

@@ -184,16 +184,6 @@ const struct part *catalogue_image(const struct saved_namespace *saved, const ch
 	return NULL;
 }
 
-void *catalogue_record(const struct backup_record *record, enum subject_id subject)
-{
-	void *object = NULL;
-
-	if (subject_match(subject, record->subject, NULL, NULL))
-		codec_decode_new(subjects[subject].request, record->value, CODEC_LENIENT, &object,
-				 NULL);
-	return object;
-}
-
 char **catalogue_unsaved(const struct saved_namespace *saved)
 {
 	const struct head *head = saved->head;

@@ -29,7 +29,7 @@ static void read_saved(const struct catalogue *catalogue, const char *ns, struct
 {
 	for (size_t i = 0; i < catalogue->records.count; i++) {
 		_cleanup_(secret_freep) struct secret *secret =
-			catalogue_record(&catalogue->records.items[i], SUBJECT_SECRET);
+			record_decode(&catalogue->records.items[i], SUBJECT_SECRET);
 
 		if (secret && streq(secret->ns, ns) && is_portable(secret))
 			*array_add(list->items, list->count) = steal(secret);
@@ -266,7 +266,7 @@ struct policy *import_saved_policy(const struct catalogue *catalogue, const char
 
 	for (size_t i = 0; i < catalogue->records.count; i++)
 		if (streq(catalogue->records.items[i].subject, subject))
-			return catalogue_record(&catalogue->records.items[i], SUBJECT_POLICY);
+			return record_decode(&catalogue->records.items[i], SUBJECT_POLICY);
 	return NULL;
 }
 
@@ -338,7 +338,7 @@ static int import_entries(const struct importing *importing, const struct secret
 
 	for (size_t i = 0; !code && i < records->count; i++) {
 		_cleanup_(tls_entry_freep) struct tls_entry *entry =
-			catalogue_record(&records->items[i], SUBJECT_TLS_ENTRY);
+			record_decode(&records->items[i], SUBJECT_TLS_ENTRY);
 		bool wanted = false;
 
 		if (!entry || !entry->sealed || !entry->key)
@@ -395,7 +395,7 @@ int import_schedules(const struct importing *importing, const struct layout *lay
 		return await_report(importing->ctl, &failure);
 	for (size_t i = 0; i < records->count && !importing->ctl->ended; i++) {
 		_cleanup_(schedule_record_freep) struct schedule_record *schedule =
-			catalogue_record(&records->items[i], SUBJECT_SCHEDULE);
+			record_decode(&records->items[i], SUBJECT_SCHEDULE);
 		int result = 0;
 
 		if (!schedule || !schedule->command ||

@@ -89,7 +89,7 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 				   "cannot restore: no active machine answers");
 	for (size_t i = 0; i < catalogue->records.count; i++) {
 		_cleanup_(member_freep) struct member *member =
-			catalogue_record(&catalogue->records.items[i], SUBJECT_MEMBER);
+			record_decode(&catalogue->records.items[i], SUBJECT_MEMBER);
 
 		if (member)
 			pairs_add(&layout->names, member->id, member_name(member));

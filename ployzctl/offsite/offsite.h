@@ -169,8 +169,6 @@ const struct saved_namespace *catalogue_namespace(const struct catalogue *catalo
 						  const char *ns);
 const struct part *catalogue_volume(const struct saved_namespace *saved, const char *name);
 const struct part *catalogue_image(const struct saved_namespace *saved, const char *id);
-/* Returns the decoded record, which the caller owns, or NULL if it has another subject. */
-void *catalogue_record(const struct backup_record *record, enum subject_id subject);
 /* Returns a line for each kind of data of the namespace that no backup has. The caller owns it. */
 char **catalogue_unsaved(const struct saved_namespace *saved);
 int catalogue_list(const struct repository *repository, struct backup_list *ret,

@@ -315,9 +315,8 @@ void report_omitted(const struct catalogue *catalogue, const struct layout *layo
 	for (size_t i = 0; i < catalogue->records.count; i++) {
 		const struct backup_record *record = &catalogue->records.items[i];
 		_cleanup_(operator_record_freep) struct operator_record *operator_ =
-			catalogue_record(record, SUBJECT_OPERATOR);
-		_cleanup_(alert_freep) struct alert *alert =
-			catalogue_record(record, SUBJECT_ALERT);
+			record_decode(record, SUBJECT_OPERATOR);
+		_cleanup_(alert_freep) struct alert *alert = record_decode(record, SUBJECT_ALERT);
 
 		/* The operator of a machine is lost with it, and `init` has made the first one. */
 		if (operator_key(operator_) && operator_->operator_ &&

@@ -71,6 +71,15 @@ static void follow(struct tail *tail, char *machine)
 			logs_feed_new(&tail->query, (char *[]){ machine, NULL }, &reader, source);
 }
 
+static void source_free(void *value)
+{
+	struct source *source = value;
+
+	logs_feed_free(source->feed);
+	free(source->machine);
+	free(source);
+}
+
 static void on_timer(void *userdata)
 {
 	struct tail *tail = userdata;
@@ -83,6 +92,9 @@ static void on_timer(void *userdata)
 	tail->output.removal = *removal;
 	for (char **machine = page->machines; machine && *machine; machine++)
 		follow(tail, *machine);
+	for (struct map_item *item = NULL; (item = map_next(&tail->sources, item));)
+		if (!strv_contains(page->machines, item->key))
+			source_free(map_remove(&tail->sources, item->key));
 }
 
 struct tail *tail_new(struct page *page, const char *ns, const char *service)
@@ -101,15 +113,6 @@ struct tail *tail_new(struct page *page, const char *ns, const char *service)
 	};
 	on_timer(tail);
 	return tail;
-}
-
-static void source_free(void *value)
-{
-	struct source *source = value;
-
-	logs_feed_free(source->feed);
-	free(source->machine);
-	free(source);
 }
 
 void tail_free(struct tail *tail)
