@@ -143,7 +143,7 @@ fault cut m2 m3
 ok 'a link that is cut has no time' within 15 rtt_says '^m3 +m2 +no answer for '
 exits 1 'and the answer is no'
 run ployzctl --dir "$lab" status -v
-like "$out" '^  machine m3 can reach only 1 of 2 other machines' '`status` lists it'
+like "$out" '^ *\(also: \)\?machine m3 can reach only 1 of 2 other machines' '`status` lists it'
 like "$out" '^  the store runs on m1 alone' 'and names the machine that has the store'
 fault heal
 
@@ -218,13 +218,13 @@ by_default() { # by_default VERB…: as if the lab were in the default directory
 	unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib && ln -s "$0" /var/lib/ployz-dev && exec ployzctl "$@"' "$lab" "$@"
 }
 store_is_missed() {
-	by_default --machine m2 status >"$work/status"
+	by_default --machine m2 status -v >"$work/status"
 	grep -q '^  machine m1 does not answer (it runs the store)' "$work/status"
 }
 within 30 test -s "$lab/m3/state/agentd/filter.nft"
 fault kill m1
 ok '--machine chooses another machine, also without --dir' within 40 store_is_missed || diag "$(cat "$work/status")"
-ok "the store's log is where it says" sh -c "grep -l JetStream $(sed -n 's/^  store unreachable.*: //p' "$work/status")"
+ok "the store's log is where it says" sh -c "grep -l JetStream $(sed -n 's/^    also: store unreachable.*: //p' "$work/status")"
 fault kill m3
 fault start m3
 ok 'a machine that starts meanwhile separates its namespaces' within 60 inside m3 nft list table inet ployz0

@@ -93,7 +93,7 @@ store_away() {
 	esac
 	grep -Eq '^ployzctl: .*store' "$work/mid.out" || wrong "it does not name the store: $(cat "$work/mid.out")"
 	on m2 status >"$work/status" 2>&1
-	grep -q '^  store unreachable' "$work/status" || wrong "status does not say it: $(cat "$work/status")"
+	grep -Eq '^ +(also: )?store unreachable' "$work/status" || wrong "status does not say it: $(cat "$work/status")"
 	undo "$1" "$store"
 	next_deploy "$store"
 	becomes_whole
