@@ -108,7 +108,8 @@ static char *backup_step(const struct offsite_state *state, const char *ns, cons
 		ns, volume, ns);
 }
 
-static int warn_deleted(struct ployzctl *ctl, const struct plan *plan)
+/* A restore or import is a revision, so a rollback without --to would then have another target. */
+static int warn_deleted(struct ployzctl *ctl, const struct plan *plan, int64_t to)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
@@ -134,8 +135,8 @@ static int warn_deleted(struct ployzctl *ctl, const struct plan *plan)
 				plan->ns, name);
 		terminal_line(stderr,
 			      "warning: volume %s/%s has been deleted, and a rollback does not "
-			      "bring its data back; %s",
-			      plan->ns, name, step);
+			      "bring its data back; %s; then repeat the rollback with --to %lld",
+			      plan->ns, name, step, (long long)to);
 	}
 	return 0;
 }
@@ -148,7 +149,7 @@ int mistakes_confirm_rollback(struct deploy_task *task)
 
 	if (!plan_fresh_volume(task->plan))
 		return 0;
-	code = warn_deleted(task->ctl, task->plan);
+	code = warn_deleted(task->ctl, task->plan, task->to);
 	if (code || task->ctl->options.dry_run)
 		return code;
 	task->confirmed = session_confirm(task->ctl->options.yes, "Roll back without that data?",

@@ -55,7 +55,9 @@ succeeds offsite set "$work/repository" --recovery-file "$work/recovery" --cron 
 succeeds offsite backup
 succeeds ns rm shop --volumes --yes
 is_refused 2 'shop/data has been deleted.* off-site backup of 2' rollback shop
+target=$(sed -n 's/.*then repeat the rollback with --to //p' "$work/out")
 replies y 0 "$(step 'offsite restore')"
+succeeds rollback shop --to "$target"
 has_lines shop.test a
 case_result 'after ns rm --volumes, it names the backup, which has the data' "$work/out"
 
