@@ -120,7 +120,7 @@ health() { # health SERVICE
 	if [ "$side" = compose ]; then
 		docker inspect --format '{{.State.Health.Status}}' "$(running "$1")"
 	else
-		ployzctl ps "$project" | grep -w "$1" | grep -Eow '(un)?ready' | sed s/ready/healthy/
+		ployzctl ps "$project/$1" | grep -Eow '(un)?ready' | sed s/ready/healthy/
 	fi
 }
 

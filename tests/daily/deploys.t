@@ -70,14 +70,14 @@ while IFS='|' read -r words expected; do
 	like "$code $(echo "$err" | tail -n 1)" "$expected" "refused: $words"
 done <<'END'
 scale site/edge=2|^6 .*is global
-scale site/web=-1|^2 .*a number from 0
+scale site/web=-1|^2 .*with N from 0 to 1000
 scale site/web=1500|^2 .*from 0 to 1000
-scale site=2|^2 .*needs a service
+scale site=2|^2 .*does not name a service
 scale site/web=1 site/web=2|^2 .*given twice
 scale site/web=1 shop/docker=1|^2 .*a deploy changes one
 scale shop/docker=2|^6 .*exclusive
 restart site/none|^1 .*no such service
-restart site/web/0|^2 .*names neither
+restart site/web/0|^2 .*takes a whole service; write site/web if
 ns manifest site 99|^1 .*revision 99
 END
 

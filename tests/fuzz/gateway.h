@@ -32,7 +32,8 @@ static inline size_t servers_wanted(const struct table *table)
 static inline size_t lines_wanted(const struct table *table, const struct render *render)
 {
 	static struct table_backend plain = { .owner = (char *)"o", .kind = KIND_TCP, .listen = 1 };
-	struct table one = { .backends = &plain, .n_backends = 1 }, none = { .n_backends = 0 };
+	struct table one = { .backends = &plain, .n_backends = 1, .settings = table->settings };
+	struct table none = { .settings = table->settings };
 	_cleanup_free_ char *with = render_config(&one, render),
 			    *without = render_config(&none, render);
 	size_t lines = count_lines(without), of_tcp = count_lines(with) - lines, tcp = 0;
@@ -87,7 +88,7 @@ static inline void holds_table(const struct table *table, const struct render *r
 			  table_backend(table, route->owner)->slot;
 	}
 	/* One more line for the comment. */
-	HOLDS(count_lines(map) == mapped + 1);
+	HOLDS(count_lines(map) == mapped + table->entries.count + 1);
 	for (const char *line = strchr(map, '\n') + 1; *line; line = strchr(line, '\n') + 1) {
 		size_t key = strcspn(line, " "), value = strcspn(line + key + 1, "\n");
 

@@ -1,8 +1,8 @@
 /* Fuzzes the decoder with every schema of the bus. Bytes are decoded into an object or refused with
  * a message, and a decoded object is the same after encoding and decoding.
  *
- * The first byte chooses the schema. The second selects whether the rest is JSON or the input of a
- * generator that follows the schema's rows, so that every field of every schema is reached.
+ * The first 14 bits choose the schema. The next two select whether the rest is JSON or the input of
+ * a generator that follows the schema's rows, so that every field of every schema is reached.
  *
  * covers: lib/codec/codec.c lib/codec/codec-encode.c lib/codec/codec-object.c lib/base/str.c
  *
@@ -10,7 +10,7 @@
 #include "lib/ployz.h"
 #include "tests/fuzz/generate.h"
 
-#define SCHEMAS_MAX 256 /* one byte chooses */
+#define SCHEMAS_MAX 1024
 
 static const struct codec_schema *schemas[SCHEMAS_MAX];
 static size_t n_schemas;
@@ -100,14 +100,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct codec_schema *schema;
 	void *object = NULL;
-	uint8_t way;
+	uint8_t choice, way;
 
 	if (!n_schemas) {
 		find_schemas();
 		take_empty_objects();
 	}
-	schema = schemas[cursor_byte(&c) % n_schemas];
-	way = cursor_byte(&c) % 4;
+	choice = cursor_byte(&c);
+	way = cursor_byte(&c);
+	schema = schemas[(choice + (size_t)way / 4 * 256) % n_schemas];
+	way %= 4;
 	if (way == 0) {
 		if (codec_parse(schema, c.at, cursor_left(&c), CODEC_LENIENT, &object, &failure) <
 		    0)
