@@ -159,6 +159,7 @@ for client in $CLIENTS; do
 	get "$client.test" /append/kept/data/journal >/dev/null
 	must volume standby "$client/data" --on m3
 	is "$(get "$client.test" /append/lost/data/journal)" stored "$client: a write follows the standby"
+	gives risk '{"machine": "m2"}' "^ok .*volume $client/data returns on machine m3 from its standby" 'names the standby'
 done
 
 # --- the key is the boundary, and a slow change continues
