@@ -67,6 +67,8 @@ all route-ls
 all route-trace http://shop.test/
 - route-pause shop
 - route-resume shop
+all route-trust
+- route-trust 192.0.2.0/24
 - acme-set --email a@example.test --directory https://127.0.0.1:9/
 all cert-ls
 unfit cert-renew shop.test

@@ -33,6 +33,7 @@ BEYOND_SCHEMA = {
         r'below the reservation|the soft limit must not|\.status: must be an HTTP status',
     'a key that needs or excludes a value of another':
         r'a service with `schedule`|`once`|allowed only with `secret`|only a tmpfs can|'
+        r'restart_after: (needs a probe|cannot be combined)|'
         r'needs `tls|passes through|if entrypoint is empty|`strip` can remove|'
         r'a default route has no name|clients (send no name|can encode)|only in `env` and `files`',
     'a privilege of the namespace':

@@ -32,8 +32,11 @@ must ctl rollback shop --yes
 has_version first
 case_result 'a rollback returns to the older build'
 
+# m2 keeps its older build under that name, because its full disk gets no spare copy.
 must at m1 engine_image localhost/shop:1 third
+disk_fill m2
 must on m2 deploy -f "$work/shop.yaml"
+disk_free m2
 has_version third
 must at m1 engine_api POST '/images/localhost/shop:1/tag?repo=localhost/kept&tag=1'
 must at m1 engine_api DELETE /images/localhost/shop:1

@@ -169,7 +169,8 @@ for machine in $MEMBERS; do
 		"$machine serves it over both families" && systems=$((systems + 1))
 	is "$(nats_version "$machine")" "$(on m1 /usr/lib/ployz/nats-server --version)" "  and runs the package's newer nats-server"
 	is "$(lab_failed "$machine")" '' '  and has no failed unit'
-	is "$(journal_errors "$machine")" '' '  and no error in the journal'
+	is "$(journal_errors "$machine")" '' '  and no error in the journal' ||
+		diag "$(on "$machine" journalctl --quiet --output=short-precise --unit='ployz*' | grep -C 25 ERR)"
 	diag "$(on "$machine" sh -c '. /etc/os-release; echo "$PRETTY_NAME"')"
 done
 lab_count systems $systems
