@@ -143,7 +143,7 @@ fault cut m2 m3
 ok 'a link that is cut has no time' within 15 rtt_says '^m3 +m2 +no answer for '
 exits 1 'and the answer is no'
 run ployzctl --dir "$lab" status -v
-like "$out" '^ *\(also: \)\?machine m3 can reach only 1 of 2 other machines' '`status` lists it'
+like "$out" '^ *(also: )?machine m3 can reach only 1 of 2 other machines' '`status` lists it'
 like "$out" '^  the store runs on m1 alone' 'and names the machine that has the store'
 fault heal
 
