@@ -327,11 +327,15 @@ static void exchange(struct tracker *tracker)
 
 	tracker->synced = boot_now_usec();
 	tracker->syncing = batch_new(tracker->meshd, on_synced, tracker);
-	for (size_t i = 0; peers && i < peers->n_peers; i++)
-		if ((peers->peers[i].seat || i == turn % peers->n_peers ||
-		     map_get(&tracker->objections, peers->peers[i].machine)) &&
-		    tracker_reaches(tracker, peers->peers[i].machine))
-			batch_sync(tracker->syncing, peers->peers[i].machine);
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		const struct mesh_peer *peer = &peers->peers[i];
+		/* A machine that is still joining has no endpoint. */
+		const bool is_next = i == turn % peers->n_peers && peer->endpoint;
+
+		if ((peer->seat || is_next || map_get(&tracker->objections, peer->machine)) &&
+		    tracker_reaches(tracker, peer->machine))
+			batch_sync(tracker->syncing, peer->machine);
+	}
 	batch_run(tracker->syncing);
 }
 
