@@ -70,7 +70,7 @@
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
-VERSION := 0.3.0
+VERSION := 0.4.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
@@ -149,11 +149,11 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .SECONDARY:
 
 # The empty recipes suppress make's "Nothing to be done" message.
-all: $(BINARIES)
+all: $(BINARIES) $(BUILD)/bin/open-store
 	@:
 tests: $(TESTS) tools
 	@:
-tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES)
+tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES) $(NEXT)/bin/open-store
 	@:
 
 $(BUILD)/%.o: %.c
@@ -177,6 +177,10 @@ objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
 $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+# `ployzctl dev` finds this script beside the daemons.
+$(BUILD)/bin/open-store $(NEXT)/bin/open-store: meshd/units/open-store
+	@install -D $< $@
 
 # A test such as tests/routed/table.c is linked with the objects of routed, whose main is renamed to program_main.
 program_of = $(filter $(PROGRAMS),$(sort $(firstword $(subst /, ,$(1))) $(firstword $(subst -, ,$(1)))))
@@ -275,11 +279,11 @@ $(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(a
 # Installing packages changes the output of pkg-config, so the targets below build in a separate make.
 setup:
 	@tests/setup/packages -l $(LOG) build run
-	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats newer
+	@tests/setup/nats-servers $(BUILD)/nats newer
 
 setup-gate:
 	@tests/setup/packages -l $(LOG) build run check
-	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
+	@tests/setup/nats-servers $(BUILD)/nats
 
 setup-check: setup-gate
 	@tests/setup/packages -l $(LOG) fuzz daily times
@@ -307,12 +311,12 @@ LONG_TESTS := $(shell grep -so '^[a-z][^ ]*' tests/long-tests)
 .PHONY: $(LONG_TESTS:%=prepare-%)
 $(LONG_TESTS:%=prepare-%): prepare-%:
 	@tests/setup/packages -l $(LOG) build $(filter-out $(PREPARATIONS),$(needs))
-	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats newer
+	@tests/setup/nats-servers $(BUILD)/nats newer
 	@for need in $(filter $(needs),$(PREPARATIONS)); do \
 		$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes RELEASES='$(RELEASES)' $$need || exit; done
 
 nats-servers:
-	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
+	@tests/setup/nats-servers $(BUILD)/nats
 node:
 	@tests/setup/conda $(BUILD)/node nodejs=22
 feeds-image:
@@ -587,7 +591,7 @@ install-client: $(BUILD)/bin/ployzctl
 
 install: all install-client
 	install -d $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
-	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS) ployz-volume) meshd/units/run-server $(DESTDIR)$(PREFIX)/lib/ployz/
+	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS) ployz-volume open-store) meshd/units/run-server $(DESTDIR)$(PREFIX)/lib/ployz/
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*) \

@@ -2,16 +2,19 @@
 
 # The oldest series that Ployz supports.
 NATS_SERIES=2.10
+# The other series of debian/nats-servers.
+NATS_TOO_OLD=2.9 NATS_NEWER=2.15
 
-# nats_version too-old|oldest|newer|VERSION: prints the version, and fails if it has not been fetched. `newer` is the
-# newest version after the oldest supported series.
+# nats_version too-old|oldest|newer|VERSION: prints the version, and fails if it has not been fetched.
 nats_version() (
 	found=
 	for version in $(find "${NATS_DIR:-$BUILD/nats}/" -mindepth 2 -maxdepth 2 -name nats-server -printf '%h\n' 2>/dev/null |
 		sed 's,.*/,,' | sort -V); do
 		case $version in
 		"$NATS_SERIES".*) kind=oldest ;;
-		*) dpkg --compare-versions "$version" lt "$NATS_SERIES" && kind=too-old || kind=newer ;;
+		"$NATS_TOO_OLD".*) kind=too-old ;;
+		"$NATS_NEWER".*) kind=newer ;;
+		*) kind=unknown ;;
 		esac
 		[ "$1" != "$kind" ] && [ "$1" != "$version" ] || found=$version
 	done

@@ -115,7 +115,7 @@ export NATS_DIR="$work/nats"
 fetched 2.9.25
 fetched 2.10.31
 is "$(nats_version too-old) $(nats_version oldest)" '2.9.25 2.10.31' 'the versions are those that were fetched'
-run env NATS_MIRROR="file://$work/nowhere" tests/setup/nats-servers -l "$work/setup.log" "$NATS_DIR"
+run env NATS_MIRROR="file://$work/nowhere" XDG_CACHE_HOME="$work/cache" tests/setup/nats-servers "$NATS_DIR"
 exits 0 'the set-up succeeds without the archive of the newer one'
 like "$out" 'cannot get a newer nats-server .* its tests are left out' 'and reports that'
 skipping 'there is no newer nats-server'
@@ -123,7 +123,7 @@ exits 0 'a test may then skip it'
 like "$out" '^left out: skips.t: check: there is no newer nats-server$' 'and the run lists what it has left out'
 fetched 2.15.1
 fetched 3.0.2
-is "$(nats_version newer)" 3.0.2 'the newest one is used'
+is "$(nats_version newer)" 2.15.1 'an unknown series is not used'
 skipping 'there is no newer nats-server'
 exits 1 'and must not be skipped'
 done_testing
