@@ -127,8 +127,10 @@ static void add_following(char ***publish, const char *prefix, const char *strea
 	add_api(publish, prefix, reading, stream);
 	add_api(publish, prefix, following, stream);
 	/* A consumer with flow control stalls until its reader replies to the flow control
-	 * message. */
+	 * message. With the feature flag js_ack_fc_v2, the subject has the domain and the account.
+	 */
 	strv_push_unique(publish, xasprintf("$JS.FC.%s.>", stream));
+	strv_push_unique(publish, xasprintf("$JS.FC.*.*.%s.>", stream));
 }
 
 static void add_browsing(char ***publish, const char *prefix, const char *streams)
