@@ -2,6 +2,7 @@
 #include "lib/model/quorum.h"
 
 #include "lib/base/str.h"
+#include "lib/model/nats-version.h"
 #include "lib/model/machine.h"
 
 const char *const quorum_verb_names[] = {
@@ -124,6 +125,8 @@ static const struct codec_schema entry_name_schema = SCHEMA(entry_name);
 static const struct codec_field store_probe_fields[] = {
 	FIELD(struct store_probe, version, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NAME_LENGTH_MAX),
+	FIELD(struct store_probe, store_version, CODEC_STRING,
+	      .note = "of the nats-server that runs its store"),
 	FIELD(struct store_probe, nats_version, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NAME_LENGTH_MAX),
 	FIELD(struct store_probe, features, CODEC_STRV,
@@ -370,4 +373,10 @@ const struct probed_machine *quorum_plan_freshest(const struct quorum_plan *plan
 		if (is_fresher(&plan->machines[i], best, stream))
 			best = &plan->machines[i];
 	return best;
+}
+
+bool store_probe_is_mixed(const struct store_probe *probe)
+{
+	return probe && probe->store_version &&
+	       !nats_same_series(probe->store_version, probe->nats_version);
 }

@@ -85,6 +85,7 @@ struct entry_name {
 /* The state that a machine reports before a quorum change. */
 struct store_probe {
 	char *version, *nats_version;
+	char *store_version; /* of the nats-server of its store; NULL: none, or not known */
 	char **features;
 	uint64_t room; /* free disk space available to a store, in bytes */
 	/* Highest store generation known to the machine, whether observed or announced. */
@@ -101,6 +102,9 @@ struct store_probe {
 	size_t n_recent;
 };
 DEFINE_MODEL(store_probe);
+/* Whether the machine's store runs another series of nats-server than a new one would. Accepts
+ * NULL. */
+bool store_probe_is_mixed(const struct store_probe *probe);
 struct probed_machine {
 	char *machine, *name, *region, *zone;
 	bool closed; /* its region is draining or disabled */

@@ -221,6 +221,23 @@ static int require_one_series(struct choice *choice)
 		      view->probe->nats_version, other->name, other->probe->nats_version);
 }
 
+/* A new store would get the series of its machine, and could not join the others. */
+static int require_changed_stores(struct choice *choice)
+{
+	for (size_t i = 0; i < choice->plan->n_machines; i++) {
+		const struct probed_machine *view = &choice->plan->machines[i];
+
+		if (quorum_seat(choice->next, view->machine) && store_probe_is_mixed(view->probe))
+			return refuse(choice, FAILURE_REFUSED,
+				      "run `ployzctl quorum set 1`, which changes its series, and "
+				      "then `ployzctl quorum set 3`",
+				      "machine %s has nats-server %s, but its store still runs %s",
+				      view->name, view->probe->nats_version,
+				      view->probe->store_version);
+	}
+	return 0;
+}
+
 /* Without the request RAFTZ, the change would stop half-way. */
 static int require_raftz(struct choice *choice)
 {
@@ -253,7 +270,7 @@ static int choose_seats(struct choice *choice, size_t count, const char *except)
 	if (r == 0)
 		r = add_seats(choice, count);
 	if (r == 0 && count > 1 && current->n_seats > 1)
-		r = require_raftz(choice);
+		r = require_raftz(choice) ?: require_changed_stores(choice);
 	if (r < 0)
 		return r;
 	coordinator = candidate_first_answering(choice->plan,

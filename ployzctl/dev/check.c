@@ -176,25 +176,11 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 	return r < 0 ? r : make_secrets(dev, failure);
 }
 
-/* Returns the package's choice, or else the server in $PATH, or NULL. In a build tree, the server
- * that `make setup` has fetched takes the place of Debian's. The caller owns the result. */
-static char *find_nats_server(const char *programs)
-{
-	_cleanup_free_ char *fetched = xasprintf("%s/../nats/nats-server", programs);
-	_cleanup_free_ char *found = programs_find("nats-server");
-	_cleanup_free_ char *resolved = found ? realpath(found, NULL) : NULL;
-
-	if (access(NATS_DIRECTORY "/nats-server", X_OK) == 0)
-		return xstrdup(NATS_DIRECTORY "/nats-server");
-	if (streq(resolved, "/usr/sbin/nats-server") && access(fetched, X_OK) == 0)
-		return steal(fetched);
-	return steal(found);
-}
-
 int dev_check_programs(struct dev *dev, struct failure *failure)
 {
-	static const char *const daemons[] = { "meshd",	 "agentd", "leased", "placerd",	    "dnsd",
-					       "routed", "certd",  "timerd", "ployz-volume" };
+	static const char *const daemons[] = { "meshd",	       "agentd",    "leased", "placerd",
+					       "dnsd",	       "routed",    "certd",  "timerd",
+					       "ployz-volume", "open-store" };
 
 	if (programs_check_daemons(failure) < 0)
 		return -ENOENT;
@@ -207,7 +193,7 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 					   "run `make` to build all programs, or install Ployz",
 					   "cannot run daemon %s: %s", program, strerror(errno));
 	}
-	dev->nats_server = find_nats_server(dev->programs);
+	dev->nats_server = nats_choice_default(dev->programs);
 	if (!dev->nats_server)
 		return failure_set(failure, FAILURE_FAILED,
 				   "install nats-server 2.10 or newer" PATH_HINT,

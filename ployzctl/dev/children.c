@@ -175,14 +175,24 @@ static void add_prepare(struct dev *dev, const char *name, const char *daemon, c
 	supervise_add(dev->supervise, &child);
 }
 
+static char **server_argv(const struct dev *dev, const char *name, const char *file)
+{
+	char **words =
+		streq(name, "store") ? argv(xasprintf("%s/open-store", dev->programs)) : NULL;
+
+	strv_push(&words, xstrdup(dev->nats_server));
+	strv_push(&words, xstrdup("-c"));
+	strv_push(&words, xasprintf("%s/%s", dev->run, file));
+	return words;
+}
+
 /* A machine that joined a cluster has no store: --prepare writes no configuration for it. */
 static void add_server(struct dev *dev, const char *name, const char *file, int port,
 		       const char *after)
 {
 	const struct supervise_child child = {
 		.name = name,
-		.argv = argv(xstrdup(dev->nats_server), xstrdup("-c"),
-			     xasprintf("%s/%s", dev->run, file)),
+		.argv = server_argv(dev, name, file),
 		.ready = SUPERVISE_TCP,
 		.address = xasprintf("127.0.0.1:%d", port),
 		.environment = NATS_ENVIRONMENT,

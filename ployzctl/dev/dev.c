@@ -582,8 +582,10 @@ static int check(struct dev *dev, struct failure *failure)
 		r = dev_check_dir(dev, failure);
 	if (r >= 0 && dev->config.machines)
 		return lab_new(dev, failure);
-	if (r >= 0)
-		r = dev_check_ports(dev, failure);
+	if (r < 0)
+		return r;
+	nats_choice_keep_series(dev);
+	r = dev_check_ports(dev, failure);
 	return r < 0 ? r : dev_check_engine(dev, NULL, failure);
 }
 

@@ -154,6 +154,15 @@ void dev_prepare_server(const char *server, void *userdata);
  * children have exited. */
 void dev_cleanup_run(const struct dev *dev);
 
+/* --- nats-choice.c */
+
+/* Returns the package's choice, or else the server in $PATH, or NULL. In a build tree, the server
+ * that `make setup` has fetched takes the place of Debian's. The caller owns the result. */
+char *nats_choice_default(const char *programs);
+/* Returns to the server of the directory's last run if the default has another series, unless the
+ * user has put a server first in $PATH. */
+void nats_choice_keep_series(struct dev *dev);
+
 /* --- children.c */
 
 /* Writes the configuration that all daemons share. Returns 0 or a negative errno. */

@@ -118,6 +118,11 @@ static int disk_rank(const struct finding *disk)
 	       (strstr(disk->problem->object ?: "", "engine") != NULL);
 }
 
+static bool always(_unused_ struct relation r)
+{
+	return true;
+}
+
 static bool same_disk(struct relation r)
 {
 	const int better = disk_rank(r.cause) - disk_rank(r.effect);
@@ -311,6 +316,8 @@ static const struct rule {
 		PROBLEM_QUORUM_UNHEALTHY),
 	  KINDS(PROBLEM_DISK_FULL), store_has_no_room },
 	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY, PROBLEM_SERVER_ERROR),
+	  KINDS(PROBLEM_STORE_EMPTIED), always },
+	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY, PROBLEM_SERVER_ERROR),
 	  KINDS(PROBLEM_MACHINE_REMOVED, PROBLEM_MACHINE_ISOLATED, PROBLEM_STORE_NO_QUORUM,
 		PROBLEM_MACHINE_UNREACHABLE),
 	  stops_store },
@@ -379,8 +386,8 @@ static void apply(const struct findings *all, const struct rule *rule, struct fi
 
 /* --- the order */
 
-static const enum problem_kind losses[] = { PROBLEM_STORE_DAMAGED, PROBLEM_BOOTSTRAP_FAILED,
-					    PROBLEM_UNKNOWN };
+static const enum problem_kind losses[] = { PROBLEM_STORE_DAMAGED, PROBLEM_STORE_EMPTIED,
+					    PROBLEM_BOOTSTRAP_FAILED, PROBLEM_UNKNOWN };
 
 /* The groups with these kinds come first: what visitors notice, and a loss in the store. */
 static const enum problem_kind *const leading[] = {

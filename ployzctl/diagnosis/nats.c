@@ -1,6 +1,9 @@
-/* Judges the versions of the nats-servers that the meshds report (pure). */
+/* Judges the versions and the errors of the nats-servers that the meshds report (pure). */
 #include "lib/model/nats-version.h"
 #include "ployzctl/diagnosis/diagnosis.h"
+
+/* An election after a start takes about 10 s. */
+#define STUCK_USEC (30 * 1000000ULL)
 
 struct running_version {
 	const char *version; /* borrowed from a status */
@@ -82,6 +85,13 @@ static char *versions_text(const struct running_versions *versions)
 
 static struct next_step change_step(const struct status *status, const char *otherwise)
 {
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+
+	if (status->ctl->context.logs && quorum && quorum->n_seats > 1)
+		return next_step_new(
+			"with `ployzctl dev` started with a maintained nats-server first in $PATH, "
+			"run `ployzctl quorum set 1` and then `ployzctl quorum set %zu`",
+			quorum_size(quorum));
 	if (status->ctl->context.logs)
 		return next_step_new(
 			"start `ployzctl dev` again with a maintained nats-server first "
@@ -89,10 +99,54 @@ static struct next_step change_step(const struct status *status, const char *oth
 	return next_step_new("run `ployzctl upgrade run --nats-server`%s", otherwise);
 }
 
+/* Whether a meshd has reported a problem of this kind and with this text for a long time. */
+static bool has_lasting(const struct status *status, const struct problem_list *reported,
+			enum problem_kind kind, const char *text)
+{
+	for (size_t i = 0; reported && i < reported->n_problems; i++) {
+		const struct problem *problem = &reported->problems[i];
+		uint64_t since_usec = 0;
+
+		if (streq(problem->kind, problem_kind_name(kind)) && strstr(problem->what, text) &&
+		    problem->since && time_parse(problem->since, &since_usec) == 0 &&
+		    since_usec + STUCK_USEC <= status->now_usec)
+			return true;
+	}
+	return false;
+}
+
+/* A replica that has lost entries waits for a leader, and does not become one. A server reports
+ * that only while it is connected to a majority. ployzctl draws the conclusion, because the daemons
+ * of such a cluster cannot be upgraded. */
+static void check_emptied(const struct status *status, struct problem_list *problems)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	size_t waiting = 0;
+
+	for (size_t i = 0; quorum && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		_cleanup_(problem_list_freep) struct problem_list *reported =
+			quorum_seat(quorum, o->machine) ? status_reported(o) : NULL;
+
+		waiting +=
+			has_lasting(status, reported, PROBLEM_SERVER_ERROR, "' is not current") &&
+			has_lasting(status, reported, PROBLEM_STORE_UNREACHABLE, "");
+	}
+	if (waiting > 1 && waiting == quorum->n_seats)
+		problem_add(
+			problems, PROBLEM_STORE_EMPTIED, NULL,
+			next_step_new("run `ployzctl recover` to rebuild it from the local "
+				      "mirrors, and then `ployzctl quorum set %zu`",
+				      quorum_size(quorum)),
+			"the store cannot elect a leader: each of its machines waits for entries "
+			"from the others, as after a change of nats-server that has emptied it");
+}
+
 void status_nats_problems(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(running_versions_clear) struct running_versions versions = find_versions(status);
 
+	check_emptied(status, problems);
 	for (size_t i = 0; i < versions.count; i++) {
 		const struct running_version *running = &versions.list[i];
 		const char *defect = nats_version_defect(running->version);

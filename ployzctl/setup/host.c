@@ -31,6 +31,7 @@ static const struct config_row rows[] = {
 	ROW("packaged", CONFIG_STRV, packaged),
 	ROW("undo", CONFIG_STRV, undo),
 	ROW("change", CONFIG_STRV, changes),
+	ROW("store-stays", CONFIG_BOOL, store_stays),
 	CONFIG_END,
 };
 

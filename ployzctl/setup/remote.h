@@ -33,6 +33,8 @@ struct host_facts {
 	char **packaged;       /* the architectures in an archive */
 	char **undo;	       /* arguments of the action `uninstall` */
 	char **changes;	       /* changes that an upgrade would make */
+	bool store_stays; /* after the upgrade, its store runs another nats-server than the chosen
+			     one */
 };
 struct host {
 	char *label;	   /* name of the host in the output */
@@ -179,5 +181,10 @@ void remote_probe(struct remote *remote);
 int remote_report(const struct remote *remote);
 /* Frees everything but the options. */
 void remote_clear(struct remote *remote);
+
+/* --- store-series.c */
+
+/* Finishes an upgrade after which a host has `store_stays`. Returns 0 or a negative errno. */
+int store_series_change(struct remote *remote, struct failure *failure);
 
 #endif

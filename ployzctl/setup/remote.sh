@@ -7,6 +7,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=
 umask 022
 CHOOSE_NATS=/usr/lib/ployz/choose-nats-server
 CARRIED_NATS=/usr/lib/ployz/nats-server
+OPEN_STORE=/usr/lib/ployz/open-store
 LOCK_WAIT_S=300
 lock_waited_s=0
 
@@ -235,7 +236,9 @@ chosen_nats() {
 # Whether the installed package carries a newer nats-server than the chosen one.
 carries_newer_nats() {
 	[ -e $CARRIED_NATS-2.10 ] || fail "its package carries no maintained nats-server; name a newer one with --dist or --package"
-	dpkg --compare-versions "$(nats_version $CARRIED_NATS)" gt "$(nats_version "$(chosen_nats)")"
+	dpkg --compare-versions "$(nats_version $CARRIED_NATS)" gt "$(nats_version "$(chosen_nats)")" || return
+	[ -e $OPEN_STORE ] ||
+		fail "its package can empty the store when nats-server changes; name version 0.4.0 or newer with --dist or --package"
 }
 
 preview_nats() {
@@ -285,14 +288,25 @@ action_preview() {
 	outdated_units | sed 's/^/change=restart /'
 }
 
+# The store's process is a shell until open-store has chosen its server, and has perhaps saved its files.
+await_store() {
+	for _ in $(seq 600); do
+		pid=$(systemctl show --property=MainPID --value ployz-store.service)
+		case $(as_root readlink "/proc/$pid/exe") in */bash | */systemd*) sleep 0.5 ;; *) break ;; esac
+	done
+}
+
 action_upgrade() {
 	apt_upgrade "$1"
+	await_store
 	if [ "${2-}" = nats-server ] && carries_newer_nats; then
 		as_root $CHOOSE_NATS package >/dev/null
 	fi
 	for unit in $(outdated_units); do
 		as_root systemctl restart "$unit"
 	done
+	await_store
+	case $(outdated_units) in ployz-store.service*) echo store-stays=yes ;; esac
 }
 
 read -r action

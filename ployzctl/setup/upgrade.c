@@ -185,6 +185,22 @@ static bool upgrade_host(struct remote *remote, struct host *host)
 	return true;
 }
 
+static void upgrade_hosts(struct remote *remote)
+{
+	struct host *unfinished = NULL;
+
+	for (struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts; host++) {
+		if (host->facts.changes && !upgrade_host(remote, host))
+			return;
+		if (host->facts.store_stays)
+			unfinished = host;
+	}
+	if (unfinished && store_series_change(remote, &unfinished->failure) < 0) {
+		unfinished->result = "partly upgraded";
+		unfinished->failure.code = FAILURE_CLEANUP_PENDING;
+	}
+}
+
 /* --- the machines, and the checks before the first change */
 
 /* Finds the machine named by a MACHINE[=DESTINATION] argument, or returns NULL. */
@@ -279,11 +295,15 @@ static void warn_of_backups(const struct remote *remote)
 	bool changes_series = false;
 
 	for (size_t i = 0; i < plan->n_machines; i++)
-		changes_series |= runs_oldest_nats(&plan->machines[i]);
+		changes_series |= runs_oldest_nats(&plan->machines[i]) ||
+				  store_probe_is_mixed(plan->machines[i].probe);
 	if (changes_series)
 		terminal_line(stderr, "warning: nats-server " NATS_OLDEST_SERIES
 				      " cannot read later backups of the store, and the cluster "
 				      "cannot return to that version");
+	if (changes_series && plan->current->n_seats > 1)
+		terminal_line(stderr, "when all machines have changed, the store is migrated to "
+				      "one machine and back; changes wait for that");
 }
 
 static bool has_only_name(const struct host *host)
@@ -442,9 +462,7 @@ static int upgrade(struct remote *remote, char *const *words)
 		warn_of_backups(remote);
 	if (!process_confirm(remote->ctl->options.yes, "upgrade the machines", &code))
 		return code;
-	for (size_t i = 0; i < remote->n_hosts; i++)
-		if (remote->hosts[i].facts.changes && !upgrade_host(remote, &remote->hosts[i]))
-			break;
+	upgrade_hosts(remote);
 	return remote_report(remote);
 }
 

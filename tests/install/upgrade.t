@@ -146,6 +146,10 @@ like "$out" "^  1\. m5: change from nats-server $older to $newer\$" '  the store
 like "$err" '^warning: nats-server 2.10 cannot read later backups' '  after a warning'
 load_end
 is "$(versions m1 m2 m3 m5 m6)" "$newer" 'every server has the newer version'
+for machine in $MEMBERS; do
+	ok "  $machine has a store again" on "$machine" systemctl --quiet is-active ployz-store
+	unlike "$(on "$machine" journalctl -u ployz-store)" 'Resetting stream cluster state' '  and has lost no replica'
+done
 run ctl doctor
 is "$code $(echo "$out" | grep -c nats-server)" '0 0' '  and doctor has no problem and no note about it' || diag "$out"
 is "$(instances)" "${before:-none}" '  the instances have stayed'

@@ -188,7 +188,7 @@ gates_make() {
 	gates=$work/gates
 	mkdir -p "$gates" "$work/gated"
 	# dev starts the daemons that are in its own directory.
-	cp "$BUILD/bin/ployzctl" "$work/gated/"
+	cp "$BUILD/bin/ployzctl" "$BUILD/bin/open-store" "$work/gated/"
 	for gated in meshd leased placerd routed dnsd agentd certd timerd ployz-volume; do
 		gate_make "$gated" "$gated" "$BUILD/bin/$gated"
 	done

@@ -8,7 +8,7 @@ mount -t overlay -o "lowerdir=/etc,upperdir=$work/etc/upper,workdir=$work/etc/wo
 	bail 'cannot create private mounts'
 rm -rf /etc/ployz /etc/systemd/system/multi-user.target.wants/ployz.target
 cp "$BUILD/bin/ployzctl" "$work/bin/"
-for program in meshd agentd placerd leased routed dnsd certd timerd ployz-volume engine; do
+for program in meshd agentd placerd leased routed dnsd certd timerd ployz-volume open-store engine; do
 	ln -s "$PWD/tests/lib/fake-program.pl" "$work/bin/$program"
 done
 for program in nats-server haproxy dockerd podman wireguard-go; do

@@ -9,6 +9,7 @@ use Socket;
 
 my $name = $0 =~ s,.*/,,r;
 my $line = "$name @ARGV";
+exec @ARGV if $name eq 'open-store';
 
 sub append {
 	open my $out, '>>', $_[0] or die "cannot write $_[0]: $!\n";

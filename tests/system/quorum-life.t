@@ -392,6 +392,11 @@ upgrade() {
 				m4 quorum replace "$(seats | tr ' ' '\n' | grep -vm 1 "$upgraded")" --force
 		case_end "$upgraded gets nats-server $newer" || return
 	done
+	case_begin
+	refuses 6 "has nats-server $newer, but its store still runs $oldest" m4 quorum replace m2 --force
+	must m4 quorum set 1
+	eventually m4 quorum set 3 --with m1 --with m2 --with m3
+	case_end "the stores get nats-server $newer"
 }
 
 case ${FAULTS-}:$version in
