@@ -36,16 +36,6 @@ static void fail(struct gathering *g, const struct failure *failure)
 	gather_drop(g);
 }
 
-/* timerd keeps the backups in the log only once every member has the feature. */
-static bool log_has_backups(const struct snapshot *s)
-{
-	for (size_t i = 0; i < s->n_members; i++)
-		if (s->members[i].probe &&
-		    !strv_contains(s->members[i].probe->features, feature_name(FEATURE_RECOVERY)))
-			return false;
-	return true;
-}
-
 static void answer(struct gathering *g)
 {
 	const struct snapshot *s = g->snapshot;
@@ -57,9 +47,10 @@ static void answer(struct gathering *g)
 	const struct stamp *backups = map_get(&s->stamps, subject);
 	_cleanup_(views_clear) struct views views = { .n_others = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
+	struct plan_input input;
 
 	views_make(&views, s, ns);
-	plan = plan_make(&(struct plan_input){
+	input = (struct plan_input){
 		.manifest = g->request->manifest,
 		.digests = &g->request->digests,
 		.references = &g->request->references,
@@ -84,8 +75,11 @@ static void answer(struct gathering *g)
 		.fills = g->request->fills,
 		.n_fills = g->request->n_fills,
 		.offsite = backups ? backups->offsite : NULL,
-		.offsite_unknown = !log_has_backups(s) || (backups && !backups->offsite),
-	});
+	};
+	/* timerd keeps the backups in the log only once every member has the feature. */
+	input.offsite_unknown =
+		!features_none_lacks(&input, FEATURE_RECOVERY) || (backups && !backups->offsite);
+	plan = plan_make(&input);
 	for (size_t i = 0; i < s->n_warnings; i++)
 		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));
 	log_write(LOG_DEBUG, &(struct log_about){ .ns = plan->ns, .deploy = g->request->deploy },

@@ -368,6 +368,9 @@ const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapsh
 const struct member *snapshot_member(const struct snapshot *snapshot, const char *machine);
 /* Returns the ids of the members that are not removed. The caller owns the list. */
 char **snapshot_machines(const struct snapshot *snapshot);
+/* The first is for writes and advice, and the second for checks; see support_judge(). */
+bool snapshot_all_have(const struct snapshot *snapshot, enum feature feature);
+bool snapshot_none_lacks(const struct snapshot *snapshot, enum feature feature);
 
 /* --- schedules.c */
 /* Fills the timetable. The jobs are those of `snapshot`, or without one, those in the store.

@@ -139,11 +139,8 @@ static void note(struct backups *backups, const struct offsite_state *state)
 /* The server of an older store does not permit the subject. */
 static bool may_write(const struct timerd *timerd)
 {
-	for (struct map_item *i = NULL; (i = map_next(&timerd->keyring.members, i));)
-		if (!strv_contains(keyring_features(&timerd->keyring, i->key),
-				   feature_name(FEATURE_RECOVERY)))
-			return false;
-	return timerd->keyring.members.count && projection_is_live(timerd->projection);
+	return keyring_support(&timerd->keyring, FEATURE_RECOVERY) == SUPPORT_ALL &&
+	       projection_is_live(timerd->projection);
 }
 
 bool backups_record(struct backups *backups, const struct offsite_state *state,

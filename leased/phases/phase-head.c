@@ -136,6 +136,16 @@ static uint64_t find_release(struct rollout *r, int64_t revision)
 	return release;
 }
 
+/* Reports the first unknown key that a stored manifest has kept. */
+static void check_keys(const struct manifest *manifest, struct failure *failure)
+{
+	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest);
+	_cleanup_(manifest_freep) struct manifest *known = NULL;
+
+	if (codec_decode_new(&manifest_schema, json, CODEC_LENIENT, (void **)&known, failure) < 0)
+		failure_prefix(failure, "manifest");
+}
+
 static enum phase_result take_release(struct rollout *r, int64_t to)
 {
 	const struct store_entry *entry = r->read.n_entries ? &r->read.entries[0] : NULL;
@@ -147,15 +157,16 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 	if (entry)
 		codec_parse(&release_schema, entry->text, entry->size, CODEC_LENIENT, &decoded,
 			    &why);
+	release = decoded;
+	if (!release)
+		return not_found(r, to);
+	check_keys(release->manifest, &why);
 	if (codec_is_unknown_key(&why))
 		return rollout_failf(
 			r, FAILURE_REFUSED, why.hint,
 			"cannot roll back namespace %s to revision %lld: machine %s does not "
 			"know its key %s",
 			r->ns, (long long)to, r->self, why.path);
-	if (!decoded)
-		return not_found(r, to);
-	release = decoded;
 	/* A store that has lost manifests reuses their sequence numbers, so the hash must be
 	 * verified. */
 	hash = manifest_hash(release->manifest);

@@ -2,6 +2,8 @@
  * resolved digests), unless the namespace's last release has the same hash. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/derived.h"
+
 static void digests_of(const struct rollout *r, struct pairs *ret)
 {
 	for (size_t i = 0; i < r->manifest->n_services; i++) {
@@ -87,7 +89,7 @@ static bool is_same(const struct rollout *r, const struct release *last)
 
 	digests_of(r, &digests);
 	hash = release_hash(r->manifest, &digests);
-	return streq(hash, last->hash);
+	return streq(hash, last->hash) && derived_equal(r->manifest, last->manifest);
 }
 
 /* Failed deploys also append releases, so the stream may be about to drop the committed release. In

@@ -4,6 +4,7 @@
 
 #include "lib/model/refit.h"
 #include "lib/model/approval.h"
+#include "lib/model/derived.h"
 
 /* The result borrows from the rollout. */
 static struct plan_request request_for(const struct rollout *r, uint64_t head)
@@ -152,6 +153,8 @@ void planning_clear(struct rollout *r)
 void planning_take(struct rollout *r)
 {
 	planning_clear(r);
+	if (r->manifest)
+		derived_apply(r->manifest, r->plan->derived);
 	for (size_t i = 0; i < r->n_participants; i++)
 		r->participants[i]->needed = false;
 	for (size_t i = 0; i < r->plan->n_slots; i++) {

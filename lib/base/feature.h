@@ -7,6 +7,7 @@ enum feature {
 #define FEATURE(id, name) FEATURE_##id,
 #include "lib/base/features.def"
 #undef FEATURE
+	FEATURE_END,
 };
 
 /* The names of all features, NULL-terminated. */

@@ -121,8 +121,34 @@ static json_t *field_encode(const struct codec_field *field, const void *object)
 	return NULL;
 }
 
+/* Returns the row of `key`, or NULL. */
+static const struct codec_field *find_field(const struct codec_schema *schema, const char *key)
+{
+	for (const struct codec_field *field = schema->fields; field->key; field++)
+		if (streq(field->key, key))
+			return field;
+	return NULL;
+}
+
+/* Drops the key if its object has been removed. An embedded struct cannot be removed; it is omitted
+ * if all its known keys have their defaults. */
+static void add_unknown(const struct codec_schema *schema, json_t *json, const json_t *item)
+{
+	const size_t last = json_array_size(item) - 2;
+	const char *first = json_string_value(json_array_get(item, 0));
+	const struct codec_field *field = find_field(schema, first);
+
+	if (field && field->type == CODEC_STRUCT && !json_object_get(json, first))
+		json_object_set_new(json, first, json_object());
+	for (size_t i = 0; i < last; i++)
+		json = json_object_get(json, json_string_value(json_array_get(item, i)));
+	json_object_set_new(json, json_string_value(json_array_get(item, last)),
+			    json_deep_copy(json_array_get(item, last + 1)));
+}
+
 static json_t *encode_fields(const struct codec_schema *schema, const void *object)
 {
+	const json_t *unknown = schema->unknown ? *codec_unknown(schema, object) : NULL;
 	json_t *json = json_object();
 
 	if (!json)
@@ -133,6 +159,10 @@ static json_t *encode_fields(const struct codec_schema *schema, const void *obje
 		if (value)
 			json_object_set_new_nocheck(json, field->key, value);
 	}
+	for (size_t i = 0; unknown && i < json_array_size(unknown); i++)
+		add_unknown(schema, json, json_array_get(unknown, i));
+	if (schema->after_encode)
+		schema->after_encode(object, json);
 	return json;
 }
 

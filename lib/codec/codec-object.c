@@ -138,6 +138,10 @@ void codec_clear(const struct codec_schema *schema, void *object)
 {
 	for (const struct codec_field *field = schema->fields; field->key; field++)
 		field_clear(field, object);
+	for (const struct codec_field *field = schema->local_fields; field && field->key; field++)
+		field_clear(field, object);
+	if (schema->unknown)
+		json_decref(*codec_unknown(schema, object));
 	if (schema->keyed)
 		free(*(char **)object);
 	memset(object, 0, schema->size);
@@ -232,6 +236,10 @@ void codec_copy_into(const struct codec_schema *schema, void *to, const void *fr
 		*(char **)to = xstrdup(*(char *const *)from);
 	for (const struct codec_field *field = schema->fields; field->key; field++)
 		field_copy(field, to, from);
+	for (const struct codec_field *field = schema->local_fields; field && field->key; field++)
+		field_copy(field, to, from);
+	if (schema->unknown)
+		*codec_unknown(schema, to) = json_incref(*codec_unknown(schema, from));
 }
 
 void *codec_copy(const struct codec_schema *schema, const void *object)

@@ -22,4 +22,11 @@ static inline size_t *codec_count(const struct codec_field *field, const void *o
 	return (size_t *)((char *)object + field->count_offset);
 }
 
+/* Returns the address of the unknown keys of an object whose schema has `unknown`. They are a list,
+ * or NULL. Each item has the keys that lead from the object to a value, and then the value. */
+static inline json_t **codec_unknown(const struct codec_schema *schema, const void *object)
+{
+	return (json_t **)((char *)object + schema->unknown);
+}
+
 #endif

@@ -12,12 +12,20 @@
 	"a newer version of Ployz may know the key; run `ployzctl upgrade plan` to compare the " \
 	"machines"
 
+/* The innermost object that has a member for unknown keys. */
+struct unknown_holder {
+	const struct codec_value *value;
+	json_t **keys;
+};
+
 struct codec_decoder {
 	enum codec_mode mode;
 	codec_error_fn on_error;
 	void *userdata;
 	size_t n_errors, errors_max;
 	unsigned closed; /* number of `closed` objects that contain the current value */
+	bool keeps_unknown;
+	struct unknown_holder holder;
 };
 
 static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
@@ -356,6 +364,21 @@ static int decode_field(const struct codec_field *field, const struct codec_valu
 	return -EINVAL;
 }
 
+static int keep_unknown(const struct codec_value *value)
+{
+	const struct unknown_holder *holder = &value->decoder->holder;
+	json_t *item = json_pack("[o]", json_deep_copy(value->json));
+
+	for (; value != holder->value; value = value->parent) {
+		assert(value->key);
+		json_array_insert_new(item, 0, json_string_nocheck(value->key));
+	}
+	if (!*holder->keys)
+		*holder->keys = json_array();
+	json_array_append_new(*holder->keys, item);
+	return 0;
+}
+
 static int check_key(const struct codec_value *value, void *userdata)
 {
 	const struct codec_schema *schema = userdata;
@@ -372,6 +395,8 @@ static int check_key(const struct codec_value *value, void *userdata)
 	if (value->decoder->mode == CODEC_LENIENT) {
 		if (schema->keyed && streq(value->key, CODEC_NAME_KEY))
 			return 0;
+		if (value->decoder->keeps_unknown)
+			return keep_unknown(value);
 		failure_set(&failure, FAILURE_INVALID, NEXT_NEWER_KEY, CODEC_UNKNOWN_KEY);
 	} else {
 		nearest = str_nearest(value->key, names);
@@ -413,17 +438,25 @@ static int decode_members(const struct codec_schema *schema, const struct codec_
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct codec_decoder *decoder = value->decoder;
+	const struct unknown_holder outer = decoder->holder;
+	const bool keeps_unknown = decoder->keeps_unknown;
 	int r = 0;
 
 	if (!json_is_object(value->json))
 		return wrong_type(value, "an object");
+	if (schema->unknown)
+		decoder->holder = (struct unknown_holder){ value, codec_unknown(schema, object) };
 	decoder->closed += schema->closed;
 	if (decoder->mode != CODEC_PARTIAL && (strict || decoder->closed))
 		r = codec_each(value, check_key, (void *)schema);
 	for (const struct codec_field *field = schema->fields; field->key && may_continue(value);
-	     field++)
+	     field++) {
+		decoder->keeps_unknown = keeps_unknown || field->flags & CODEC_KEEP_UNKNOWN;
 		if (decode_member(field, value, object) < 0)
 			r = -EINVAL;
+	}
+	decoder->keeps_unknown = keeps_unknown;
+	decoder->holder = outer;
 	decoder->closed -= schema->closed;
 	if (r < 0)
 		return r;
@@ -437,7 +470,12 @@ static int decode_members(const struct codec_schema *schema, const struct codec_
 static int decode_object(const struct codec_schema *schema, const struct codec_value *value,
 			 void *object)
 {
-	return decode_members(schema, value, value->decoder->mode == CODEC_STRICT, object);
+	_cleanup_json_ json_t *converted = NULL;
+	struct codec_value input = *value;
+
+	if (schema->before_decode)
+		input.json = converted = schema->before_decode(value->json);
+	return decode_members(schema, &input, value->decoder->mode == CODEC_STRICT, object);
 }
 
 int codec_struct(const struct codec_value *value, const struct codec_schema *schema, void *object)
@@ -448,7 +486,8 @@ int codec_struct(const struct codec_value *value, const struct codec_schema *sch
 size_t codec_decode_all(const struct codec_schema *schema, const json_t *json, size_t errors_max,
 			codec_error_fn on_error, void *userdata, void *object)
 {
-	struct codec_decoder decoder = { CODEC_STRICT, on_error, userdata, 0, errors_max, 0 };
+	struct codec_decoder decoder = { CODEC_STRICT, on_error, userdata,
+					 .errors_max = errors_max };
 
 	memset(object, 0, schema->size);
 	decode_object(schema, &(struct codec_value){ .json = json, .decoder = &decoder }, object);
@@ -464,7 +503,7 @@ static void keep_error(_unused_ const struct codec_value *value, struct failure 
 int codec_decode(const struct codec_schema *schema, const json_t *json, enum codec_mode mode,
 		 void *object, struct failure *failure)
 {
-	struct codec_decoder decoder = { mode, keep_error, failure, 0, 1, 0 };
+	struct codec_decoder decoder = { mode, keep_error, failure, .errors_max = 1 };
 	int r;
 
 	memset(object, 0, schema->size);

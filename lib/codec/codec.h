@@ -44,6 +44,9 @@ enum codec_flag {
 	CODEC_KEEP_EMPTY = 1 << 2,
 	/* The decoder refuses null, which otherwise means the same as an absent key. */
 	CODEC_NOT_NULL = 1 << 3,
+	/* CODEC_LENIENT keeps the unknown keys of the `closed` objects in this field, instead of
+	   refusing them. They are copied and encoded with their object. */
+	CODEC_KEEP_UNKNOWN = 1 << 4,
 };
 
 struct pair {
@@ -114,6 +117,15 @@ struct codec_schema {
 	bool keyed;
 	/* CODEC_LENIENT refuses unknown keys in this object and in the objects inside it. */
 	bool closed;
+	/* The offset of a `json_t *` for the unknown keys that are kept; 0: the enclosing object
+	 * has them. An item of a list needs its own, because its position can change. */
+	uint16_t unknown;
+	/* Optional rows of members that are copied and freed, but neither decoded nor encoded. */
+	const struct codec_field *local_fields;
+	/* Optional conversions for an object whose JSON is arranged differently from its rows. The
+	 * first returns a new reference. */
+	json_t *(*before_decode)(const json_t *json);
+	void (*after_encode)(const void *object, json_t *json);
 	/* Optional check of further constraints, called if all fields are valid. */
 	int (*check)(const void *object, struct failure *failure);
 };

@@ -2,6 +2,7 @@
 #include "lib/model/deploy.h"
 
 #include "lib/model/approval.h"
+#include "lib/model/derived.h"
 
 const char *const deploy_phase_names[] = {
 	[DEPLOY_PLANNING] = "planning",
@@ -237,6 +238,7 @@ static const struct codec_field deploy_request_fields[] = {
 			  "namespace in its manifest"),
 	FIELD(struct deploy_request, manifest, CODEC_POINTER, .schema = &manifest_schema,
 	      .note = "only for deploy requests"),
+	DERIVED_NAMES_FIELD(struct deploy_request),
 	FIELD(struct deploy_request, verb, CODEC_NAME, .text = "deploy"),
 	FIELD_KEY(struct deploy_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),

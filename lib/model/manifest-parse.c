@@ -6,6 +6,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/str.h"
 #include "lib/codec/text.h"
+#include "lib/model/derived.h"
 #include "lib/model/manifest-check.h"
 #include "lib/model/manifest-forms.h"
 #include "lib/model/manifest-hint.h"
@@ -177,6 +178,7 @@ int manifest_from_nodes(struct node *root, struct manifest **ret, char ***ret_er
 	*ret_errors = c.errors;
 	if (c.errors)
 		return -EINVAL;
+	derived_apply(manifest, NULL);
 	*ret = steal(manifest);
 	return 0;
 }

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
+#include "lib/model/derived.h"
 
 #define MSEC 1000ll
 #define SECOND (1000 * MSEC)
@@ -14,6 +15,7 @@
 #define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
 #define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
 #define FOR_HEALTH .flags = CODEC_OMIT, .feature = FEATURE_HEALTH
+#define UNKNOWN_OF(name) .unknown = offsetof(struct name, unknown)
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
@@ -206,7 +208,7 @@ static const struct codec_field publish_fields[] = {
 	      .note = "IP address to bind on the machine; absent: agentd's default address"),
 	FIELD_END,
 };
-const struct codec_schema publish_schema = SCHEMA(publish);
+const struct codec_schema publish_schema = SCHEMA(publish, UNKNOWN_OF(publish));
 
 static const struct codec_field http_route_fields[] = {
 	FIELD(struct http_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -238,7 +240,7 @@ static const struct codec_field route_spec_fields[] = {
 	FIELD(struct route_spec, tcp, CODEC_POINTER, .schema = &tcp_route_schema),
 	FIELD_END,
 };
-const struct codec_schema route_spec_schema = SCHEMA(route_spec);
+const struct codec_schema route_spec_schema = SCHEMA(route_spec, UNKNOWN_OF(route_spec));
 
 static const struct codec_field ready_http_fields[] = {
 	FIELD(struct ready_http, port, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -294,7 +296,7 @@ static const struct codec_field mount_fields[] = {
 	FIELD(struct mount, exec, CODEC_BOOL, .flags = CODEC_OMIT, .note = "tmpfs only"),
 	FIELD_END,
 };
-const struct codec_schema mount_schema = SCHEMA(mount);
+const struct codec_schema mount_schema = SCHEMA(mount, UNKNOWN_OF(mount));
 
 static const struct codec_field resources_fields[] = {
 	FIELD(struct resources, cpus, CODEC_REAL, .flags = CODEC_OMIT, .min = 0, .max = 4096),
@@ -415,7 +417,8 @@ static const struct codec_field service_fields[] = {
 	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
 	FIELD_END,
 };
-const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
+const struct codec_schema service_schema =
+	SCHEMA(service, .keyed = true, .closed = true, UNKNOWN_OF(service));
 
 static const char *const snapshot_policy_names[] = { "never", "before-deploy", NULL };
 static const struct codec_field volume_fields[] = {
@@ -432,7 +435,8 @@ static const struct codec_field volume_fields[] = {
 	      .feature = FEATURE_OFFSITE),
 	FIELD_END,
 };
-const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true, .closed = true);
+const struct codec_schema volume_schema =
+	SCHEMA(volume, .keyed = true, .closed = true, UNKNOWN_OF(volume));
 
 static int add_grant(const struct codec_value *value, void *at)
 {
@@ -523,7 +527,12 @@ static const struct codec_field manifest_fields[] = {
 	FIELD(struct manifest, branch_env, CODEC_PAIRS, .feature = FEATURE_SHIP),
 	FIELD_END,
 };
-const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true);
+static const struct codec_field manifest_local_fields[] = {
+	FIELD(struct manifest, derived, CODEC_STRV),
+	FIELD_END,
+};
+const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true, UNKNOWN_OF(manifest),
+						   .local_fields = manifest_local_fields);
 
 const struct service *manifest_service(const struct manifest *manifest, const char *name)
 {
@@ -712,6 +721,14 @@ char *service_hash(const struct service *service, const char *digest)
 }
 
 char *manifest_hash(const struct manifest *manifest)
+{
+	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest);
+
+	json_decref(derived_split(manifest->derived, json));
+	return hash_json(json);
+}
+
+char *manifest_whole_hash(const struct manifest *manifest)
 {
 	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest);
 

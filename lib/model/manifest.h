@@ -41,6 +41,7 @@ struct publish {
 	char *port; /* a key of `ports` */
 	int64_t host_port;
 	char *address; /* NULL: agentd's default address */
+	json_t *unknown;
 };
 
 struct http_route {
@@ -56,9 +57,10 @@ struct tcp_route {
 	int64_t listen;
 	bool proxy_protocol;
 };
-struct route_spec { /* exactly one member is set */
+struct route_spec { /* either `http` or `tcp` is set */
 	struct http_route *http;
 	struct tcp_route *tcp;
+	json_t *unknown;
 };
 
 struct status_range {
@@ -118,6 +120,7 @@ struct mount {
 	char *owner; /* tmpfs only: uid:gid, or NULL */
 	char *perm;  /* tmpfs only: octal, or NULL */
 	bool exec;   /* tmpfs only: allow executing files */
+	json_t *unknown;
 };
 /* Limits for each container. The defaults prevent one container from exhausting its machine. */
 #define RESOURCES_PIDS 4096
@@ -204,6 +207,7 @@ struct service {
 	bool new_privileges;	       /* setuid bits and file capabilities take effect */
 	struct job_schedule *schedule; /* NULL: not a job */
 	int traffic;		       /* enum traffic_policy */
+	json_t *unknown;
 };
 
 enum volume_mode {
@@ -224,6 +228,7 @@ struct volume {
 	int snapshot;		/* enum snapshot_policy */
 	int64_t keep_snapshots; /* 0: KEEP_SNAPSHOTS_DEFAULT */
 	bool backup;		/* an off-site backup saves it */
+	json_t *unknown;
 };
 
 /* Namespaces that may claim paths on a host, or hosts covered by a wildcard. */
@@ -246,6 +251,10 @@ struct manifest {
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
 	struct pairs branch_env;     /* see lib/model/branch-env.h */
+	/* SERVICE.KEY of each derived key; see lib/model/derived.h. NULL: the manifest is from a
+	 * program that does not distinguish them. */
+	char **derived;
+	json_t *unknown; /* here and above: the keys of a later version in a stored manifest */
 };
 extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];
@@ -317,7 +326,9 @@ enum update_order service_update(const struct manifest *manifest, const struct s
  * the probe schedule and the times of a job are excluded. If `digest` is not NULL, it replaces the
  * image name. The caller frees the result. */
 char *service_hash(const struct service *service, const char *digest);
-/* Returns the SHA-256 hash of the whole manifest. The caller frees it. */
+/* Return the SHA-256 hash of the manifest as it is stored, and of the manifest with its derived
+ * keys. The caller frees it. */
 char *manifest_hash(const struct manifest *manifest);
+char *manifest_whole_hash(const struct manifest *manifest);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
+#include "lib/model/backup.h"
+#include "lib/model/derived.h"
 #include "lib/model/assumption.h"
 #include "lib/model/registry.h"
 
@@ -293,6 +295,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
 	FIELD(struct plan, near, CODEC_STRV, .note = "services whose traffic stays in its region"),
+	FIELD(struct plan, derived, CODEC_CUSTOM, .custom = &verbatim_custom,
+	      .note = "the `derived` of the new release"),
 	FIELD(struct plan, digest, CODEC_STRING,
 	      .note = "only from ployzctl plan: the value for deploy --approved"),
 	FIELD_END,
@@ -364,6 +368,7 @@ bool relocation_is_verb(const char *verb)
 static const struct codec_field plan_request_fields[] = {
 	FIELD(struct plan_request, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
+	DERIVED_NAMES_FIELD(struct plan_request),
 	FIELD(struct plan_request, deploy, CODEC_NAME,
 	      .note = "deploy that requests the plan; absent for a preview"),
 	FIELD(struct plan_request, head, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,

@@ -180,13 +180,14 @@ struct plan {
 	struct plan_refusal *refusals; /* any refusal prevents the execution of the plan */
 	size_t n_refusals;
 	char **unreachable; /* machines that did not answer the probe */
-	char *hash;	    /* manifest_hash */
+	char *hash;	    /* manifest_whole_hash */
 	char **unready;	    /* kept instances that run but are not ready */
 	char **finishing;   /* replaced instances of jobs whose runs may finish */
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
-	char **near;  /* the services that get `near` in the head */
-	char *digest; /* set only by `ployzctl plan`; see approval_digest() */
+	char **near;	 /* the services that get `near` in the head */
+	json_t *derived; /* the values of the derived keys, or NULL */
+	char *digest;	 /* set only by `ployzctl plan`; see approval_digest() */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */

@@ -2,6 +2,7 @@
 #include "lib/model/release.h"
 
 #include "lib/base/str.h"
+#include "lib/model/derived.h"
 
 static const struct codec_field release_fields[] = {
 	FIELD_KEY(struct release, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -11,17 +12,41 @@ static const struct codec_field release_fields[] = {
 	      .note = "release number within the namespace, starting at 1"),
 	FIELD(struct release, deploy, CODEC_STRING),
 	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the image ids"),
-	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED | CODEC_KEEP_UNKNOWN,
 	      .schema = &manifest_schema),
+	FIELD_KEY(struct release, manifest, "derived", CODEC_CUSTOM,
+		  .custom = &derived_values_custom,
+		  .note = "further keys of the manifest, which the user has not written"),
 	FIELD(struct release, digests, CODEC_PAIRS, .note = "image id of each service"),
 	FIELD(struct release, at, CODEC_STRING),
 	FIELD(struct release, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
 };
+
+static json_t *merge_derived(const json_t *json)
+{
+	const json_t *values = json_object_get(json, "derived");
+	json_t *merged = values ? json_deep_copy(json) : json_incref((json_t *)json);
+
+	derived_merge(json_object_get(merged, "manifest"), values);
+	return merged;
+}
+
+static void split_derived(const void *object, json_t *json)
+{
+	const struct release *release = object;
+
+	if (release->manifest)
+		json_decref(derived_split(release->manifest->derived,
+					  json_object_get(json, "manifest")));
+}
+
 const struct codec_schema release_schema = {
 	.name = "release",
 	.size = sizeof(struct release),
 	.fields = release_fields,
+	.before_decode = merge_derived,
+	.after_encode = split_derived,
 };
 
 char *release_hash(const struct manifest *manifest, const struct pairs *digests)

@@ -59,6 +59,7 @@ static const struct codec_field env_value_fields[] = {
 const struct codec_schema env_value_schema = {
 	.name = "env_value",
 	.size = sizeof(struct setting),
+	.unknown = offsetof(struct setting, unknown),
 	.fields = env_value_fields,
 };
 
@@ -76,6 +77,7 @@ static const struct codec_field file_value_fields[] = {
 const struct codec_schema file_value_schema = {
 	.name = "file_value",
 	.size = sizeof(struct setting),
+	.unknown = offsetof(struct setting, unknown),
 	.fields = file_value_fields,
 	.check = check_file,
 };
@@ -149,7 +151,7 @@ static json_t *settings_encode(const void *at)
 		const struct setting *setting = &settings->items[i];
 
 		json_object_set_new_nocheck(object, setting->key,
-					    setting->text && !setting->mode
+					    setting->text && !setting->mode && !setting->unknown
 						    ? json_utf8(setting->text)
 						    : codec_encode(&file_value_schema, setting));
 	}

@@ -17,6 +17,7 @@ struct setting {
 	char *field;	 /* the secret is a JSON object, and the value is this member; or NULL */
 	char *base64;	 /* the content of a binary file */
 	bool directory;	 /* a directory that holds only the files below its path */
+	json_t *unknown; /* as in struct manifest */
 };
 struct settings {
 	struct setting *items;

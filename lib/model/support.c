@@ -3,6 +3,23 @@
 
 #include "lib/base/str.h"
 
+void support_count(struct support_tally *tally, bool known, char *const *features)
+{
+	if (!known)
+		tally->unknown++;
+	else if (strv_contains(features, feature_name(tally->feature)))
+		tally->having++;
+	else
+		tally->lacking++;
+}
+
+enum support_verdict support_judge(const struct support_tally *tally)
+{
+	if (tally->lacking || !tally->having)
+		return SUPPORT_LACKING;
+	return tally->unknown ? SUPPORT_UNKNOWN : SUPPORT_ALL;
+}
+
 void support_add(struct support *support, const char *machine, char *const *features, bool live)
 {
 	*array_add(support->reports, support->n_reports) =

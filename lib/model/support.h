@@ -4,6 +4,22 @@
 
 #include "lib/codec/codec.h"
 
+enum support_verdict {
+	SUPPORT_ALL,
+	SUPPORT_UNKNOWN, /* the known machines have the feature, and another one is not known */
+	SUPPORT_LACKING, /* a machine lacks it, or no machine is known */
+};
+struct support_tally {
+	enum feature feature;
+	size_t having, lacking, unknown; /* machines */
+};
+/* Counts one machine. `known`: it has facts or has answered, and `features` is its list. */
+void support_count(struct support_tally *tally, bool known, char *const *features);
+/* Decides whether all machines have the feature. A write that an older machine would refuse, and
+ * the advice to make one, need SUPPORT_ALL. A check or a plan also accepts SUPPORT_UNKNOWN, because
+ * a silent machine must neither hide a problem nor change a plan. */
+enum support_verdict support_judge(const struct support_tally *tally);
+
 /* One report of a machine's features. A machine may have several, such as one for each daemon. */
 struct support_report {
 	char *machine;

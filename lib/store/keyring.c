@@ -82,6 +82,16 @@ char *const *keyring_features(const struct keyring *keyring, const char *machine
 	return facts ? facts->features : NULL;
 }
 
+enum support_verdict keyring_support(const struct keyring *keyring, enum feature feature)
+{
+	struct support_tally tally = { .feature = feature };
+
+	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
+		support_count(&tally, map_get(&keyring->facts, i->key),
+			      keyring_features(keyring, i->key));
+	return support_judge(&tally);
+}
+
 /* --- operators */
 
 const struct operator_record *keyring_operator(const struct keyring *keyring, const char *name)

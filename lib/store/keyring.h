@@ -7,6 +7,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/operator.h"
 #include "lib/model/secret.h"
+#include "lib/model/support.h"
 #include "lib/store/reading.h"
 
 struct keyring {
@@ -22,6 +23,7 @@ void keyring_take(struct keyring *keyring, const struct stream_entry *entry);
 void keyring_clear(struct keyring *keyring);
 /* Returns the features in the machine's facts (borrowed), or NULL. */
 char *const *keyring_features(const struct keyring *keyring, const char *machine);
+enum support_verdict keyring_support(const struct keyring *keyring, enum feature feature);
 
 /* --- operators; the records are borrowed */
 

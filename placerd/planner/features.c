@@ -26,13 +26,14 @@ void features_check(struct planning *planning)
 		plan_refuse(planning, NULL, failure.hint, "%s", failure.message);
 }
 
-bool features_all_have(const struct planning *planning, enum feature feature)
+bool features_none_lacks(const struct plan_input *input, enum feature feature)
 {
-	for (size_t i = 0; i < planning->n_hosts; i++) {
-		const struct probe *probe = planning->hosts[i].view->probe;
+	struct support_tally tally = { .feature = feature };
 
-		if (probe && !strv_contains(probe->features, feature_name(feature)))
-			return false;
+	for (size_t i = 0; i < input->n_machines; i++) {
+		const struct probe *probe = input->machines[i].probe;
+
+		support_count(&tally, probe, probe ? probe->features : NULL);
 	}
-	return true;
+	return support_judge(&tally) != SUPPORT_LACKING;
 }

@@ -113,12 +113,11 @@ bool filter_has_placement(const struct service *service)
 
 bool filter_same_placement(const struct placing *placing)
 {
-	const struct plan_input *input = placing->planning->input;
 	_cleanup_json_ json_t *old = NULL, *new = NULL;
 	const json_t *was, *is;
 
 	if (!placing->before)
-		return input->head && streq(placing->planning->plan->hash, input->head->hash);
+		return placing->planning->same_manifest;
 	old = codec_encode(&service_schema, placing->before);
 	new = codec_encode(&service_schema, placing->service);
 	was = json_object_get(old, "placement");

@@ -53,12 +53,8 @@ static const char *why_stopped(const struct planning *planning, const struct hos
 	if (old->image_data.count)
 		return "it writes to a VOLUME of its image";
 	/* An older leased would stop the run in the next deploy, without a warning. */
-	for (size_t i = 0; i < planning->n_hosts; i++) {
-		const struct probe *probe = planning->hosts[i].view->probe;
-
-		if (probe && !strv_contains(probe->features, feature_name(FEATURE_HEALTH)))
-			return "a machine has an older version";
-	}
+	if (!features_none_lacks(planning->input, FEATURE_HEALTH))
+		return "a machine has an older version";
 	return NULL;
 }
 

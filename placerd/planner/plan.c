@@ -3,6 +3,7 @@
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/branch-env.h"
+#include "lib/model/derived.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {
@@ -129,7 +130,7 @@ static void find_changes(struct planning *planning)
 	bool committed = input->head && input->head->revision > 0;
 
 	if (committed)
-		plan->changes = !streq(plan->hash, input->head->hash);
+		plan->changes = !planning->same_manifest;
 	else
 		plan->changes = input->manifest->n_services || input->manifest->n_volumes ||
 				input->manifest->grants.count;
@@ -393,7 +394,20 @@ static void check_branch_env(struct planning *planning)
 		    key);
 }
 
-struct plan *plan_make(const struct plan_input *input)
+static bool is_committed(const struct plan_input *input, const char *whole_hash)
+{
+	_cleanup_free_ char *hash = NULL;
+
+	if (!input->head)
+		return false;
+	if (strv_count(input->manifest->derived))
+		hash = manifest_hash(input->manifest);
+	return streq(hash ?: whole_hash, input->head->hash) &&
+	       (!input->before || input->before == input->manifest ||
+		derived_equal(input->before, input->manifest));
+}
+
+static struct plan *make(const struct plan_input *input)
 {
 	_cleanup_(planning_clear) struct planning planning = {
 		.input = input,
@@ -406,7 +420,8 @@ struct plan *plan_make(const struct plan_input *input)
 	plan->head = (int64_t)input->entry;
 	plan->sequence = (int64_t)input->sequence;
 	plan->revision = input->head ? input->head->revision : 0;
-	plan->hash = manifest_hash(input->manifest);
+	plan->hash = manifest_whole_hash(input->manifest);
+	planning.same_manifest = is_committed(input, plan->hash);
 	planning.wanted->ns = xstrdup(plan->ns);
 	for (size_t i = 0; i < input->manifest->n_services; i++)
 		head_add_service(planning.wanted, input->manifest, &input->manifest->services[i]);
@@ -428,5 +443,28 @@ struct plan *plan_make(const struct plan_input *input)
 	find_changes(&planning);
 	renewal_snapshots(&planning);
 	diff_traffic(&planning);
+	diff_derived(&planning);
+	return plan;
+}
+
+/* The derived keys stay in the manifest while a machine would not find them beside it. */
+struct plan *plan_make(const struct plan_input *input)
+{
+	_cleanup_json_ json_t *derived = NULL;
+	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
+	struct plan_input completed = *input;
+	struct plan *plan = NULL;
+
+	/* The simulation of a recovery plans the committed manifest many times. */
+	if (input->manifest == input->before)
+		return make(input);
+	if (features_none_lacks(input, FEATURE_DERIVED))
+		derived = derived_choose(input->manifest, input->before);
+	if (derived || strv_count(input->manifest->derived)) {
+		completed.manifest = manifest = codec_copy(&manifest_schema, input->manifest);
+		derived_apply(manifest, derived);
+	}
+	plan = make(&completed);
+	plan->derived = steal(derived);
 	return plan;
 }

@@ -82,6 +82,7 @@ struct planning {
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
 	bool https;		  /* one of these heads needs the HTTPS port */
+	bool same_manifest;	  /* the manifest is the committed one */
 	bool has_regions;	  /* the machines are in more than one */
 	bool has_paths;		  /* some placing has a `path` */
 	struct placing *placings; /* one for each service of the manifest */
@@ -413,6 +414,7 @@ char *diff_container(const struct placing *placing, bool other_image);
 const char *diff_why_kept(const struct placing *placing);
 /* Fills the plan's `near`. Call it last: the change that it adds must cause no other. */
 void diff_traffic(struct planning *planning);
+void diff_derived(struct planning *planning);
 
 /* --- emptied.c */
 
@@ -436,7 +438,7 @@ void routes_plan(struct planning *planning);
 
 void features_check(struct planning *planning);
 /* Only the machines that have answered count. */
-bool features_all_have(const struct planning *planning, enum feature feature);
+bool features_none_lacks(const struct plan_input *input, enum feature feature);
 
 /* --- quota.c */
 

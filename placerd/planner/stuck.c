@@ -127,7 +127,7 @@ static bool is_unchanged(const struct placing *placing, const struct slot *slot)
 
 	if (placing->digest && streq(hash, slot->hash))
 		return true;
-	if (was ? !streq(was, is) : !streq(planning->plan->hash, planning->input->head->hash))
+	if (was ? !streq(was, is) : !planning->same_manifest)
 		return false;
 	return streq(placing->digest, placing->head->digest) ||
 	       (!placing->pinned && only_stays(placing));

@@ -253,7 +253,7 @@ void scenario_commit(struct scenario *scenario, struct namespace_view *view,
 		manifest_free(map_put(&scenario->manifests, head->ns, copy));
 		view->manifest = copy;
 		free(head->hash);
-		head->hash = xstrdup(plan->hash);
+		head->hash = manifest_hash(copy);
 	}
 	for (size_t i = 0; i < head->n_services; i++)
 		commit_service(scenario, view, plan, &head->services[i]);

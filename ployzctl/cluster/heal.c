@@ -354,7 +354,7 @@ static int complete(struct heal *heal, json_t *completed)
 		return await_report(ctl, &failure);
 	census.snapshot = snapshot;
 	census_assume(&census, heal->up);
-	if (!shortfall_has_feature(&census, FEATURE_HEALTH))
+	if (!snapshot_all_have(census.snapshot, FEATURE_HEALTH))
 		return EXIT_DONE;
 	if (census_read_manifests(&census) < 0)
 		return await_report(ctl, NULL);

@@ -123,7 +123,7 @@ static int survey_take(struct survey *survey)
 	const struct census *census = survey->census;
 
 	if (census->n_responses < SPARE_HOLDERS || census->snapshot->mirror ||
-	    !shortfall_has_feature(census, FEATURE_RECOVERY))
+	    !snapshot_all_have(census->snapshot, FEATURE_RECOVERY))
 		return 0;
 	survey->machines = machines_in_service(census);
 	for (size_t i = 0; survey->machines && i < census->snapshot->n_heads; i++) {
@@ -266,6 +266,7 @@ void spares_replace(struct ployzctl *ctl)
 	census.snapshot = snapshot;
 	machines = snapshot_machines(snapshot);
 	census_assume(&census, machines);
-	if (shortfall_has_feature(&census, FEATURE_RECOVERY) && census_read_manifests(&census) == 0)
+	if (snapshot_all_have(census.snapshot, FEATURE_RECOVERY) &&
+	    census_read_manifests(&census) == 0)
 		spares_make(&census, &copied);
 }

@@ -214,8 +214,6 @@ void load_project(struct compose *c, char *const *environment);
 void runtime_translate(const struct compose_service *s);
 /* Decides what depends on whether the service is a job. Call it after applying `x-ployz`. */
 void runtime_finish(const struct compose_service *s);
-/* Removes the keys of FEATURE_HEALTH that the translation has added to the manifest. */
-void runtime_drop_health(struct compose *c, struct manifest *manifest);
 /* Whether the service runs the server of a well-known database. */
 bool runtime_is_database(const struct compose_service *s);
 

@@ -245,25 +245,6 @@ void runtime_finish(const struct compose_service *s)
 		finish_checks(s);
 }
 
-void runtime_drop_health(struct compose *c, struct manifest *manifest)
-{
-	NODE_EACH (from, node_get(c->project, "services")) {
-		const struct compose_service s = compose_service(c, from);
-		const struct service *service = s.to ? manifest_service(manifest, s.to->key) : NULL;
-
-		if (!service || !service->ready)
-			continue;
-		if (!has_own(&s, "fail_fast"))
-			service->ready->fail_fast = false;
-		if (!has_own(&s, "check_interval"))
-			service->ready->check_interval = 0;
-		if (!has_own(&s, "check_retries"))
-			service->ready->check_retries = 0;
-		if (!has_own(&s, "check_from_image"))
-			service->ready->check_from_image = false;
-	}
-}
-
 /* --- limits */
 
 /* The manifest's reservation is also a limit unless there is another. */

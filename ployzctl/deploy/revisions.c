@@ -157,12 +157,6 @@ static int read_release(struct ployzctl *ctl, const char *domain, const char *ns
 		return r;
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
 			&why) < 0) {
-		if (codec_is_unknown_key(&why))
-			return failure_set(failure, FAILURE_REFUSED,
-					   "repeat the command with a newer version of ployzctl",
-					   "cannot read revision %lld of namespace %s: this "
-					   "version does not know its key %s",
-					   (long long)revision->number, ns, why.path);
 		session_refuse(FAILURE_INVALID, NULL, "cannot decode entry %llu on %s: %s%s%s",
 			       (unsigned long long)entry->sequence, entry->subject,
 			       why.path ? why.path : "", why.path ? " " : "", why.message);

@@ -148,11 +148,7 @@ static void take_release(struct census *census, const struct head *head,
 			&failure) < 0)
 		problem_add(
 			&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifest", head->ns),
-			next_step_new(
-				"%s",
-				codec_is_unknown_key(&failure)
-					? "repeat the command with a newer version of ployzctl"
-					: "deploy the namespace again"),
+			next_step_new("deploy the namespace again"),
 			"cannot check the replicas of namespace %s: this version cannot decode %s",
 			head->ns, failure.path ? failure.path : "its manifest");
 	/* A store that has lost manifests reuses their sequences. */

@@ -98,8 +98,6 @@ struct slot_state {
 };
 /* Whether the census includes this namespace. */
 bool shortfall_covers(const struct census *census, const char *ns);
-/* Whether the facts of every member list the feature. */
-bool shortfall_has_feature(const struct census *census, enum feature feature);
 struct slot_state shortfall_state(const struct census *census, const char *machine,
 				  const char *instance);
 /* Returns the service in the committed manifest, or NULL if that is not available. */

@@ -180,7 +180,7 @@ static void add_removable(const struct status *status, const char *machine, cons
 		strbuf_printf(&steps,
 			      "if it does not return, run `ployzctl machine rm --force %s`%s",
 			      machine, volumes ? ", which gives up that data" : "");
-	if (shortfall_has_feature(&status->census, FEATURE_RECOVERY))
+	if (snapshot_all_have(status->snapshot, FEATURE_RECOVERY))
 		strbuf_printf(&steps, "; `ployzctl risk %s` plans the whole recovery", machine);
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
 		    next_step_new("%s", steps.text), "machine %s does not answer%s%s%s", machine,

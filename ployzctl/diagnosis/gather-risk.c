@@ -90,7 +90,7 @@ static char **absent_machines(const struct status *status)
 static bool can_ask(const struct status *status)
 {
 	if (status->snapshot->mirror || status->keyring_error || status->lacks_key ||
-	    status->leaderless || !shortfall_has_feature(&status->census, FEATURE_RECOVERY))
+	    status->leaderless || !snapshot_none_lacks(status->snapshot, FEATURE_RECOVERY))
 		return false;
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];

@@ -46,19 +46,6 @@ static bool is_brief(const struct status *status)
 	return status->doctor || status->extent != EXTENT_WHOLE;
 }
 
-static bool all_have(const struct snapshot *snapshot, enum feature feature)
-{
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
-
-	for (char **machine = machines; machine && *machine; machine++) {
-		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
-
-		if (facts && !strv_contains(facts->features, feature_name(feature)))
-			return false;
-	}
-	return snapshot->n_machine_facts > 0;
-}
-
 static bool has_tls(const struct snapshot *snapshot)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++)
@@ -71,8 +58,9 @@ static bool has_tls(const struct snapshot *snapshot)
 static void ask_daemons(struct status *status, char *const *machines, struct answers *answers)
 {
 	static const char *const daemons[] = { DAEMON_NAMES, "certd", "timerd" };
-	const size_t count = ARRAY_SIZE(daemons) - !all_have(status->snapshot, FEATURE_TLS) -
-			     !all_have(status->snapshot, FEATURE_SCHEDULES);
+	const size_t count = ARRAY_SIZE(daemons) -
+			     !snapshot_none_lacks(status->snapshot, FEATURE_TLS) -
+			     !snapshot_none_lacks(status->snapshot, FEATURE_SCHEDULES);
 
 	for (; *machines; machines++)
 		for (size_t i = 0; i < count; i++) {
@@ -385,7 +373,8 @@ static bool read_meanwhile(struct status *status)
 	}
 	read_schedules(status, true);
 	/* An unfinished restore may not have stored the settings yet. */
-	if (status_offsite_settings(status) || all_have(status->snapshot, FEATURE_RECOVERY))
+	if (status_offsite_settings(status) ||
+	    snapshot_none_lacks(status->snapshot, FEATURE_RECOVERY))
 		read_offsite(status);
 	return true;
 }

@@ -68,18 +68,6 @@ struct slot_state shortfall_state(const struct census *census, const char *machi
 	return gone("its container no longer exists");
 }
 
-bool shortfall_has_feature(const struct census *census, enum feature feature)
-{
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct machine_facts *facts =
-			snapshot_machine_facts(census->snapshot, census->responses[i].machine);
-
-		if (!facts || !strv_contains(facts->features, feature_name(feature)))
-			return false;
-	}
-	return true;
-}
-
 const struct service *shortfall_spec(const struct census *census, const struct head *head,
 				     const struct head_service *service)
 {

@@ -238,7 +238,7 @@ static void add_remedy(const struct service_case *s, const char *machine, struct
 	if (mounted_volume(s, false) || !has_alternative(s, machine))
 		return;
 	if (s->spec && shortfall_is_healable(s->spec) &&
-	    shortfall_has_feature(s->census, FEATURE_SCHEDULES))
+	    snapshot_all_have(s->census->snapshot, FEATURE_SCHEDULES))
 		ret->heal = true;
 	else
 		ret->drain = true;
@@ -271,7 +271,7 @@ static bool may_restart(const struct service_case *s)
 		if (!response || response->contact < CONTACT_FACTS)
 			return false;
 	}
-	return shortfall_has_feature(s->census, FEATURE_DAILY);
+	return snapshot_all_have(s->census->snapshot, FEATURE_DAILY);
 }
 
 /* Returns the command that replaces an instance that has ended. Redeploying the revision also does
@@ -298,7 +298,7 @@ static char *unhealthy_step(const struct service_case *s)
 		strbuf_printf(&step,
 			      "; `ready.restart_after` restarts it after %s of failed probes",
 			      limit);
-	} else if (shortfall_has_feature(s->census, FEATURE_HEALTH) &&
+	} else if (snapshot_all_have(s->census->snapshot, FEATURE_HEALTH) &&
 		   !(s->spec && s->spec->restart == RESTART_NO)) {
 		strbuf_puts(&step, "; to restart it automatically, set `ready.restart_after` (in a "
 				   "Compose file, `x-ployz: {ready: {restart_after: 1m}}`)");
@@ -415,7 +415,7 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 static size_t check_global(const struct service_case *s, struct problem_list *problems)
 {
 	_cleanup_free_ char *command =
-		shortfall_has_feature(s->census, FEATURE_HEALTH)
+		snapshot_all_have(s->census->snapshot, FEATURE_HEALTH)
 			? xstrdup("`ployzctl heal`")
 			: xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
 	size_t missing = 0;

@@ -281,8 +281,6 @@ static int load(const struct repository *repository, const struct listed_backup 
 			drop_removed_images(backup, &(*ret)->namespaces[i]);
 		return 0;
 	}
-	if (codec_is_unknown_key(&why))
-		return refuse_newer(failure);
 	return failure_set(failure, FAILURE_REFUSED,
 			   NEXT_NEWER ", or choose an earlier backup with --at",
 			   "its catalogue is not valid: %s %s", why.path ?: "it", why.message);

@@ -1,6 +1,7 @@
 /* Reads a manifest or a Compose project, whichever the files are. */
 #include "ployzctl/project/project.h"
 
+#include "lib/model/derived.h"
 #include "ployzctl/deploy/branch-variables.h"
 #include "ployzctl/deploy/brief.h"
 
@@ -120,62 +121,37 @@ static void drop_refinements(const struct project *project)
 	}
 }
 
-/* The routes of `x-ployz` keep their keys, and the plan refuses them. */
-static void drop_edge_labels(struct project *project)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	bool dropped = false;
-
-	if (features_check(project->ctl, FEATURE_EDGE, "apply all labels for Traefik", &failure) ==
-		    0 ||
-	    failure.code != FAILURE_REFUSED)
-		return;
-	NODE_EACH (from, node_get(project->compose.project, "services")) {
-		const struct compose_service s = compose_service(&project->compose, from);
-		const struct service *service =
-			s.to ? manifest_service(project->manifest, s.to->key) : NULL;
-
-		if (!service || compose_at(from, COMPOSE_OWN "/routes"))
-			continue;
-		for (size_t i = 0; i < service->n_routes; i++) {
-			struct http_route *http = service->routes[i].http;
-
-			if (!http)
-				continue;
-			dropped |= http->options.sticky || http->options.compress;
-			http->options.sticky = http->options.compress = false;
-		}
-	}
-	if (dropped)
-		terminal_line(stderr,
-			      "warning: %s; until you deploy again after the upgrade, `sticky` and "
-			      "`compress` have no effect",
-			      failure.message);
-}
-
-/* A project that an older version has deployed must stay deployable during an upgrade. A member
- * that has FEATURE_HEALTH also has the earlier features. */
+/* A project that an older version has deployed must stay deployable during an upgrade. A key of
+ * `x-ployz` stays, and the plan refuses it. */
 static void adapt_to_members(struct project *project)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	/* The latest feature is first, because a member that has it also has the earlier ones. */
+	static const struct {
+		enum feature feature;
+		const char *action, *effect;
+	} rows[] = {
+		{ FEATURE_EDGE, "apply all labels for Traefik",
+		  "`sticky` and `compress` have no effect" },
+		{ FEATURE_HEALTH, "apply all health settings",
+		  "a ready replica is probed every five intervals and is unready after two "
+		  "failures, and a new one that keeps exiting gets its full time to start" },
+	};
 	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 
 	manifest_features(project->manifest, &needs);
-	if (pairs_get(&needs, feature_name(FEATURE_EDGE)))
-		drop_edge_labels(project);
-	if (pairs_get(&needs, feature_name(FEATURE_HEALTH))) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (!pairs_get(&needs, feature_name(rows[i].feature)))
+			continue;
 		/* The plan repeats the check, and reports any other failure. */
-		if (features_check(project->ctl, FEATURE_HEALTH, "apply all health settings",
-				   &failure) == 0 ||
+		if (features_check(project->ctl, rows[i].feature, rows[i].action, &failure) == 0 ||
 		    failure.code != FAILURE_REFUSED)
 			return;
-		terminal_line(
-			stderr,
-			"warning: %s; until you deploy again after the upgrade, a ready replica is "
-			"probed every five intervals and is unready after two failures, and a "
-			"new one that keeps exiting gets its full time to start",
-			failure.message);
-		runtime_drop_health(&project->compose, project->manifest);
+		if (derived_drop(project->manifest, rows[i].feature))
+			terminal_line(stderr,
+				      "warning: %s; until you deploy again after the upgrade, %s",
+				      failure.message, rows[i].effect);
 	}
 	drop_refinements(project);
 }

@@ -309,7 +309,7 @@ static void reservations(void)
 	struct host_port port = { .port = 80 }, udp = { .port = 80, .protocol = PROTOCOL_UDP },
 			 other = { .port = 81 };
 	struct port named = { (char *)"http", 8080, PROTOCOL_UDP };
-	struct publish publish = { (char *)"http", 81, NULL };
+	struct publish publish = { .port = (char *)"http", .host_port = 81 };
 	struct service service = {
 		.ports = &named, .n_ports = 1, .publish = &publish, .n_publish = 1
 	};

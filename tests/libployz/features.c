@@ -58,6 +58,26 @@ static void test_needs(void)
 	}
 }
 
+static void test_verdict(void)
+{
+	/* One letter for each machine: it has the feature, is older, or has no facts. */
+	static const struct {
+		const char *machines;
+		enum support_verdict verdict;
+	} rows[] = {
+		{ "hh", SUPPORT_ALL },	    { "hn", SUPPORT_UNKNOWN }, { "ho", SUPPORT_LACKING },
+		{ "hno", SUPPORT_LACKING }, { "n", SUPPORT_LACKING },  { "", SUPPORT_LACKING },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct support_tally tally = { .feature = FEATURE_TLS };
+
+		for (const char *at = rows[i].machines; *at; at++)
+			support_count(&tally, *at != 'n', *at == 'h' ? features_supported : NULL);
+		is_int(support_judge(&tally), rows[i].verdict, rows[i].machines);
+	}
+}
+
 /* --- the refusal */
 
 static void test_refusal(void)
@@ -162,6 +182,7 @@ int main(void)
 {
 	test_settings();
 	test_needs();
+	test_verdict();
 	test_refusal();
 	check_schema(&manifest_schema);
 	return tap_done();

@@ -76,7 +76,7 @@ static void test_place(void)
 
 /* --- keys of a later version */
 
-#define RELEASE(manifest) "{\"namespace\":\"a\",\"later\":1,\"manifest\":" manifest "}"
+#define REQUEST(manifest) "{\"namespace\":\"a\",\"later\":1,\"manifest\":" manifest "}"
 #define START(more)                                                                        \
 	"{\"namespace\":\"a\",\"epoch\":1,\"generation\":1,\"opened\":1,\"deploy\":\"d\"," \
 	"\"instance\":\"i\","                                                              \
@@ -90,13 +90,13 @@ static void test_unknown_keys(void)
 		const char *text;
 		const char *path; /* of the refused key; NULL: none */
 	} rows[] = {
-		{ &release_schema, RELEASE(WEB("")), NULL },
-		{ &release_schema, RELEASE("{\"namespace\":\"a\",\"services\":{},\"k\":1}"),
+		{ &plan_request_schema, REQUEST(WEB("")), NULL },
+		{ &plan_request_schema, REQUEST("{\"namespace\":\"a\",\"services\":{},\"k\":1}"),
 		  "manifest.k" },
-		{ &release_schema, RELEASE(WEB(",\"k\":1")), "manifest.services.web.k" },
-		{ &release_schema, RELEASE(WEB(",\"ports\":{\"p\":{\"port\":1,\"k\":1}}")),
+		{ &plan_request_schema, REQUEST(WEB(",\"k\":1")), "manifest.services.web.k" },
+		{ &plan_request_schema, REQUEST(WEB(",\"ports\":{\"p\":{\"port\":1,\"k\":1}}")),
 		  "manifest.services.web.ports.p.k" },
-		{ &release_schema, RELEASE(WEB(",\"env\":{\"A\":{\"secret\":\"s\",\"k\":1}}")),
+		{ &plan_request_schema, REQUEST(WEB(",\"env\":{\"A\":{\"secret\":\"s\",\"k\":1}}")),
 		  "manifest.services.web.env.A.k" },
 		{ &deploy_request_schema, "{\"deploy\":\"d\",\"manifest\":" WEB(",\"k\":1") "}",
 		  "manifest.services.web.k" },
