@@ -102,6 +102,11 @@ views_keep_values before after 'the stored values'
 ok 'the defaults of the manifest are the same' ctl plan -f "$work/plain.yaml"
 ok 'an unchanged manifest is deployed' ctl deploy -f "$work/shop.yaml"
 is "$(containers)" "$before" 'an unchanged manifest replaces no instance'
+end_pid "$dev_pid" 60
+PATH=$BUILD/nats:$PATH
+dev_start "$BUILD/bin" || bail "the directory does not open with the newer nats-server: $(tail -n 20 "$work/dev.log")"
+is "$(cat "$dir/state/store/nats-series")" 2.15 'the single store opens with the newer nats-server'
+release_has ship || ok 'it has saved its files first' [ -d "$dir/state/store/saved-2.10" ]
 ok 'a rollback to a revision of the release works' ctl rollback shop --to 1 --yes
 ok 'that revision is served' within 30 serves shop.test /env/SAY first
 done_testing

@@ -125,7 +125,7 @@ mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" a
 # The release's fake host needs a fake of each newer program. Its HAProxy and its engine must state their versions, as
 # the real ones always have.
 for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-host.t", "$tree/tests/ployzctl/host.t") {
-	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd timerd ployz-volume /mr);
+	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd timerd ployz-volume open-store /mr);
 }
 must('cp', 'tests/lib/fake-program.pl', "$tree/tests/lib");
 my %tests = map { slurp($_) =~ m{transcript\.pl (tests/transcripts/\S+)} ? ($1 => $_) : () } glob "$tree/tests/{,*/}*.t";

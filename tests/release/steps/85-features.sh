@@ -21,7 +21,7 @@ replace_daemons() (
 switch_machine() {
 	# shellcheck disable=SC2086 # a list of words
 	must "$1 runs the daemons of $2" replace_daemons "$1" "$2" $DAEMONS
-	must "the daemons of $1 answer" within 120 is_healthy 'needs feature|cannot decode manifest\.services\.web\.test_key'
+	must "the daemons of $1 answer" within 120 is_healthy 'needs feature'
 }
 
 next_ctl() {
@@ -66,6 +66,8 @@ is "$(containers keyed)" '' 'nothing was started'
 switch_machine m2 "$BUILD/next/bin"
 switch_machine m3 "$BUILD/next/bin"
 must 'it is deployed when all have it' next_ctl deploy -f /root/keyed.yaml
+ok "this tree's ployzctl scales that namespace" ctl m1 scale keyed/web=2
+like "$(next_ctl ns manifest keyed)" 'test_key: SIGINT' 'it has preserved the key'
 keyed=$(containers keyed)
 
 # --- a machine of the release joins

@@ -1,0 +1,75 @@
+#!/bin/sh
+# The release's ployzctl keeps working on a Compose project that this tree has deployed, and loses none of the keys that
+# this tree has derived. The release's daemons get those keys as they always have.
+# shellcheck disable=SC2154 # the libraries set the variables
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/release/views.sh
+. tests/release/lab.sh
+
+old() {
+	env -C "$work/shop" "$RELEASE/build/bin/ployzctl" --dir "$dir" "$@"
+}
+
+new() {
+	env -C "$work/shop" "$TESTED/bin/ployzctl" --dir "$dir" "$@"
+}
+
+derived_keys() { # derived_keys old|new
+	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|sticky)"' | sort | xargs
+}
+
+mkdir "$work/shop"
+echo PASSWORD=one >"$work/shop/.env"
+cat >"$work/shop/compose.yaml" <<'END'
+services:
+  web:
+    image: any
+    restart: always
+    env_file: .env
+    stop_grace_period: 1s
+    healthcheck: {interval: 1s, retries: 7}
+    labels:
+      traefik.http.routers.web.rule: Host(`shop.test`)
+      traefik.http.services.web.loadbalancer.server.port: 8080
+      traefik.http.services.web.loadbalancer.sticky.cookie: true
+END
+KEYS='check_from_image check_interval check_retries fail_fast sticky'
+
+lab_start 'the release starts' "$RELEASE/build" "$BUILD/nats"
+ok 'it deploys the project' old deploy
+ok "with the release's daemons, this tree's client finds no change" new plan
+echo PASSWORD=two >"$work/shop/.env"
+ok 'it deploys a change' new deploy
+! release_has health || is "$(derived_keys old)" "$KEYS" "the release's daemons have got the derived keys"
+ok "the release's client finds no change" old plan
+lab_stop
+
+lab_start 'this tree starts' "$TESTED"
+ok 'it deploys the unchanged project' new deploy
+is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
+while read -r command <&4; do
+	# shellcheck disable=SC2086 # the words of the command
+	ok "the release's \`$command\` works" old $command
+	is "$(derived_keys new)" "$KEYS" '  and the derived keys stay'
+done 4<<END
+plan
+deploy
+ps shop
+describe shop
+logs shop/web
+ns manifest shop
+ns history shop
+scale shop/web=2
+restart shop/web
+rollback shop --to 3 --yes
+migrate shop/web --to m2
+machine drain m2
+END
+ok "the release's \`status\` finds no problem" within 60 old status
+ok 'this tree then finds no change' new plan
+is "$(derived_keys old)" '' 'the stored manifest has none of the keys'
+echo PASSWORD=three >"$work/shop/.env"
+ok 'the release deploys a change' old deploy
+is "$(derived_keys old)" '' '  which locks out no other release'
+done_testing
