@@ -5,24 +5,24 @@
 
 /* None of them may count in service_hash(), because a deploy by an older client can lack them. */
 const struct derivable_key derivable_keys[] = {
-	{ "ready.fail_fast", FEATURE_HEALTH },
-	{ "ready.check_interval", FEATURE_HEALTH },
-	{ "ready.check_retries", FEATURE_HEALTH },
-	{ "ready.check_from_image", FEATURE_HEALTH },
-	{ "routes.http.sticky", FEATURE_EDGE },
-	{ "routes.http.compress", FEATURE_EDGE },
-	{ NULL, FEATURE_NONE },
+	{ "ready.fail_fast", FEATURE_HEALTH, "ready" },
+	{ "ready.check_interval", FEATURE_HEALTH, "ready" },
+	{ "ready.check_retries", FEATURE_HEALTH, "ready" },
+	{ "ready.check_from_image", FEATURE_HEALTH, "ready" },
+	{ "routes.http.sticky", FEATURE_EDGE, "routes" },
+	{ "routes.http.compress", FEATURE_EDGE, "routes" },
+	{ NULL, FEATURE_NONE, NULL },
 };
 
-/* Returns FEATURE_NONE if this version derives no key of that name. */
-static enum feature feature_of(const char *name)
+/* Returns the last row if this version derives no key of that name. */
+static const struct derivable_key *row_of(const char *name)
 {
 	const char *dot = strchr(name, '.');
+	const struct derivable_key *key = derivable_keys;
 
-	for (const struct derivable_key *key = derivable_keys; dot && key->path; key++)
-		if (streq(key->path, dot + 1))
-			return key->feature;
-	return FEATURE_NONE;
+	while (key->path && !(dot && streq(key->path, dot + 1)))
+		key++;
+	return key;
 }
 
 /* Moves what `keys` lead to from `json`, whose path is `prefix`, to `taken`. */
@@ -173,7 +173,7 @@ static char **select_names(char *const *names, enum feature first, enum feature 
 	size_t count = 0;
 
 	for (; names && *names; names++)
-		if (feature_of(*names) >= first && feature_of(*names) <= last)
+		if (row_of(*names)->feature >= first && row_of(*names)->feature <= last)
 			strv_add(&selected, &count, xstrdup(*names));
 	return selected;
 }
@@ -193,45 +193,47 @@ bool derived_drop(struct manifest *manifest, enum feature feature)
 	return true;
 }
 
-/* A client that has sent a derived key has translated a file itself. It knows the keys of the
- * features before FEATURE_DERIVED, and has omitted those that the file no longer causes. */
-static void inherit_service(json_t *values, const char *service, json_t *committed)
+static bool has_same_basis(const json_t *was, const json_t *is, const char *basis)
 {
-	json_t *sent = json_object_get(values, service), *value = NULL;
-	const char *path = NULL;
+	const json_t *old = json_object_get(was, basis), *new = json_object_get(is, basis);
 
-	if (!sent) {
-		json_object_set(values, service, committed);
-		return;
-	}
-	json_object_foreach (committed, path, value) {
-		_cleanup_free_ char *name = name_of(service, path);
-
-		if (feature_of(name) >= FEATURE_DERIVED)
-			json_object_set(sent, path, value);
-	}
+	return is && (old == new || json_equal(old, new));
 }
 
-/* The client has not seen the derived keys. A service keeps them unless it changes in more than its
- * replicas, because they may not suit another definition. */
+/* A client that has sent a derived key has translated a file itself. It knows the keys of the
+ * features before FEATURE_DERIVED, and has omitted those that the file no longer causes. */
 static json_t *inherit(json_t *requested, const struct manifest *committed)
 {
 	_cleanup_json_ json_t *stored = codec_encode(&manifest_schema, committed);
 	_cleanup_json_ json_t *before = derived_split(committed->derived, stored);
 	_cleanup_json_ json_t *values =
 		derived_split(committed->derived, requested) ?: json_object();
-	const char *service = NULL;
-	json_t *keys = NULL;
+	const enum feature first = json_object_size(values) ? FEATURE_DERIVED : FEATURE_NONE + 1;
+	const char *service = NULL, *path = NULL;
+	json_t *keys = NULL, *value = NULL;
 
-	json_object_foreach (before, service, keys) {
-		json_t *was = service_of(stored, service), *is = service_of(requested, service);
+	json_object_foreach (before, service, keys)
+		json_object_foreach (keys, path, value) {
+			_cleanup_free_ char *name = name_of(service, path);
+			const struct derivable_key *key = row_of(name);
 
-		json_object_del(was, "replicas");
-		json_object_del(is, "replicas");
-		if (json_equal(was, is))
-			inherit_service(values, service, keys);
-	}
+			if (key->feature < first ||
+			    !has_same_basis(service_of(stored, service),
+					    service_of(requested, service), key->basis))
+				continue;
+			if (!json_object_get(values, service))
+				json_object_set_new(values, service, json_object());
+			json_object_set(json_object_get(values, service), path, value);
+		}
 	return json_object_size(values) ? steal(values) : NULL;
+}
+
+char **derived_omitted(const struct manifest *requested, const struct manifest *completed)
+{
+	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, requested);
+	_cleanup_json_ json_t *sent = derived_split(completed->derived, json);
+
+	return sent ? NULL : select_names(completed->derived, FEATURE_NONE + 1, FEATURE_DERIVED);
 }
 
 json_t *derived_choose(const struct manifest *requested, const struct manifest *committed)

@@ -14,6 +14,7 @@
 struct derivable_key {
 	const char *path; /* within a service */
 	enum feature feature;
+	const char *basis; /* the key of the service that it completes */
 };
 extern const struct derivable_key derivable_keys[]; /* ends with an all-zero row */
 
@@ -42,5 +43,8 @@ bool derived_drop(struct manifest *manifest, enum feature feature);
 /* Returns the values that a deploy of `requested` stores beside the manifest, or NULL. `committed`
  * may be NULL. */
 json_t *derived_choose(const struct manifest *requested, const struct manifest *committed);
+/* Returns the names of the inherited keys that a client of 0.3.0 may have omitted on purpose, or
+ * NULL. The caller owns the list. */
+char **derived_omitted(const struct manifest *requested, const struct manifest *completed);
 
 #endif

@@ -380,3 +380,16 @@ bool store_probe_is_mixed(const struct store_probe *probe)
 	return probe && probe->store_version &&
 	       !nats_same_series(probe->store_version, probe->nats_version);
 }
+
+char *probed_machine_obstacle(const struct probed_machine *view)
+{
+	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY &&
+	    view->life_cycle != MACHINE_JOINING)
+		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
+	if (view->closed)
+		return xasprintf("is in region %s, which is draining or disabled", view->region);
+	if (view->probe && view->probe->room < FILE_STORE_MAX_BYTES)
+		return xasprintf("has less than %llu MiB of free disk space",
+				 FILE_STORE_MAX_BYTES >> 20);
+	return NULL;
+}

@@ -114,6 +114,12 @@ struct probed_machine {
 	/* Why the machine cannot get a seat; NULL if it is eligible or already has one. */
 	char *unfit;
 };
+/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a
+ * stream can be restored next to the one that it replaces. */
+#define FILE_STORE_MAX_BYTES (1536ull << 20)
+/* Returns why the machine cannot get a new store until an operator acts, or NULL. The caller frees
+ * the result. */
+char *probed_machine_obstacle(const struct probed_machine *view);
 /* Whether the machine's mirror may have entries from before the store went back in time, which the
  * store lacks. */
 bool probed_machine_has_lost_history(const struct probed_machine *view, const char *stream);

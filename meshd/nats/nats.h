@@ -13,9 +13,6 @@
 struct meshd;
 struct meshd_config;
 
-/* Storage limit of a server. It exceeds the sum of the limits in lib/store/streams.c, so that a
- * stream can be restored next to the one that it replaces. */
-#define FILE_STORE_MAX_BYTES (1536ull << 20)
 #define STORE_ASK_USEC 2000000ull /* time limit for one answer from the store or the local bus */
 /* Poll intervals after the bootstrap: the normal one, and the one used while the store, a server or
  * a disk has a problem. */

@@ -92,20 +92,6 @@ static const struct probed_machine *cut_off_from(const struct quorum_plan *plan,
 	return NULL;
 }
 
-/* Returns why the machine cannot run a store until an operator acts, or NULL. */
-static char *lasting_obstacle(const struct probed_machine *view)
-{
-	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY &&
-	    view->life_cycle != MACHINE_JOINING)
-		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
-	if (view->closed)
-		return xasprintf("is in region %s, which is draining or disabled", view->region);
-	if (view->probe && view->probe->room < FILE_STORE_MAX_BYTES)
-		return xasprintf("has less than %llu MiB of free disk space",
-				 FILE_STORE_MAX_BYTES >> 20);
-	return NULL;
-}
-
 /* Returns why the machine cannot run a store at the moment, or NULL. */
 static const char *temporary_obstacle(const struct quorum_plan *plan,
 				      const struct probed_machine *view)
@@ -125,7 +111,7 @@ char *candidate_obstacle(const struct quorum_plan *plan, const struct quorum *qu
 	const struct probed_machine *other =
 		view->probe ? candidate_other_series(plan, quorum, view->probe) : NULL;
 	const struct probed_machine *cut_off = cut_off_from(plan, quorum, view);
-	char *lasting = lasting_obstacle(view);
+	char *lasting = probed_machine_obstacle(view);
 
 	if (!lasting && cut_off)
 		return xasprintf("has no link to machine %s", cut_off->name);
@@ -139,7 +125,7 @@ bool candidate_may_improve(const struct quorum_plan *plan)
 {
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
-		_cleanup_free_ char *lasting = lasting_obstacle(view);
+		_cleanup_free_ char *lasting = probed_machine_obstacle(view);
 
 		if (view->unfit && !lasting && temporary_obstacle(plan, view))
 			return true;

@@ -224,13 +224,15 @@ static int require_one_series(struct choice *choice)
 /* A new store would get the series of its machine, and could not join the others. */
 static int require_changed_stores(struct choice *choice)
 {
+	_cleanup_free_ char *step = xasprintf("run `ployzctl quorum set 1`, which changes its "
+					      "series, and then `ployzctl quorum set %zu`",
+					      quorum_size(choice->plan->current));
+
 	for (size_t i = 0; i < choice->plan->n_machines; i++) {
 		const struct probed_machine *view = &choice->plan->machines[i];
 
 		if (quorum_seat(choice->next, view->machine) && store_probe_is_mixed(view->probe))
-			return refuse(choice, FAILURE_REFUSED,
-				      "run `ployzctl quorum set 1`, which changes its series, and "
-				      "then `ployzctl quorum set 3`",
+			return refuse(choice, FAILURE_REFUSED, step,
 				      "machine %s has nats-server %s, but its store still runs %s",
 				      view->name, view->probe->nats_version,
 				      view->probe->store_version);

@@ -447,6 +447,33 @@ static struct plan *make(const struct plan_input *input)
 	return plan;
 }
 
+static bool changes_replicas(const struct plan_input *input)
+{
+	for (size_t i = 0; i < input->manifest->n_services; i++) {
+		const struct service *service = &input->manifest->services[i];
+		const struct service *before = manifest_service(input->before, service->name);
+
+		if (before && before->replicas != service->replicas)
+			return true;
+	}
+	return false;
+}
+
+static void warn_inherited(struct plan *plan, const struct plan_input *input,
+			   const struct manifest *completed)
+{
+	_cleanup_(strv_freep) char **omitted = derived_omitted(input->manifest, completed);
+	_cleanup_free_ char *names = strv_join(omitted, ", ");
+
+	if (omitted && !input->relocation && !changes_replicas(input))
+		plan_add_warning(
+			plan,
+			warning_new(WARNING_KEYS_KEPT, OBJECT_OF(plan->ns),
+				    next_step_new(
+					    "to remove one, use the cluster's version of ployzctl"),
+				    "these settings of a newer ployzctl stay: %s", names));
+}
+
 /* The derived keys stay in the manifest while a machine would not find them beside it. */
 struct plan *plan_make(const struct plan_input *input)
 {
@@ -458,13 +485,15 @@ struct plan *plan_make(const struct plan_input *input)
 	/* The simulation of a recovery plans the committed manifest many times. */
 	if (input->manifest == input->before)
 		return make(input);
-	if (features_none_lacks(input, FEATURE_DERIVED))
+	if (features_all_have(input, FEATURE_DERIVED))
 		derived = derived_choose(input->manifest, input->before);
 	if (derived || strv_count(input->manifest->derived)) {
 		completed.manifest = manifest = codec_copy(&manifest_schema, input->manifest);
 		derived_apply(manifest, derived);
 	}
 	plan = make(&completed);
+	if (derived && !input->manifest->derived)
+		warn_inherited(plan, input, manifest);
 	plan->derived = steal(derived);
 	return plan;
 }

@@ -192,8 +192,7 @@ void firewall_warn(struct planning *planning);
 /* Returns why the machine would refuse to start the service, or NULL. Unless `ret_hint` is NULL, it
  * receives the next step. The caller owns both. */
 char *obstacle_find(const struct placing *placing, const struct host *host, char **ret_hint);
-/* Warns about limits that a machine of the service cannot enforce. Call it after placing the slots.
- */
+/* Warns about limits that a machine cannot enforce. Call it after placing the slots. */
 void obstacle_warn(const struct placing *placing);
 
 /* --- filter.c */
@@ -437,8 +436,9 @@ void routes_plan(struct planning *planning);
 /* --- features.c */
 
 void features_check(struct planning *planning);
-/* Only the machines that have answered count. */
+/* Of a machine that has not answered, only the second function counts the recorded features. */
 bool features_none_lacks(const struct plan_input *input, enum feature feature);
+bool features_all_have(const struct plan_input *input, enum feature feature);
 
 /* --- quota.c */
 

@@ -32,6 +32,23 @@ static int has_changed(struct ployzctl *ctl, const struct health_target *target,
 	return health_of_daemons(ctl, target, failure);
 }
 
+/* A machine keeps its seat in states in which it would not get one back. */
+static int check_seats(const struct quorum_plan *plan, struct failure *failure)
+{
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		_cleanup_free_ char *obstacle = probed_machine_obstacle(view);
+
+		if (obstacle && quorum_seat(plan->current, view->machine))
+			return failure_set(failure, FAILURE_CLEANUP_PENDING,
+					   "correct that, and repeat the command",
+					   "cannot change the nats-server of the store: machine %s "
+					   "needs a new store, but %s",
+					   view->name, obstacle);
+	}
+	return 0;
+}
+
 /* The machines have had their seats, so their zones and distances are accepted. */
 static int migrate(struct ployzctl *ctl, const struct quorum *quorum, struct failure *failure)
 {
@@ -78,7 +95,9 @@ int store_series_change(struct remote *remote, struct failure *failure)
 			      "`ployzctl upgrade run --nats-server` has reached all machines");
 		return 0;
 	}
-	r = migrate(remote->ctl, plan->current, failure);
+	r = check_seats(plan, failure);
+	if (r >= 0)
+		r = migrate(remote->ctl, plan->current, failure);
 	for (size_t i = 0; r >= 0 && i < plan->n_machines; i++)
 		r = health_await(remote->ctl, has_changed, plan->machines[i].machine,
 				 REMOTE_QUORUM_USEC, failure);

@@ -47,6 +47,7 @@ done <<END
 -    1 single     2.15 2.15 2.15 saved-2.10
 -    4 replicated 2.15 2.15 2.15 -
 -    4 single     2.10 2.15 2.15 -
+-    2 single     2.15 2.15 2.15 saved-2.11
 text 1 replicated 2.15 2.10 2.10 -
 2.10 4 replicated 2.15 2.15 2.15 -
 2.15 1 single     2.15 2.15 2.15 -
@@ -71,7 +72,7 @@ install -D /bin/false "$work/failing/cp"
 PATH=$work/failing:$PATH open_with 2.15
 is "$(outcome)" '2.10 2.10 -' 'without a copy, the series stays'
 
-files 2.12 3 replicated
+files - 3 replicated
 open_with 2.15
 like "$code $out$err" '^1 .*cannot open the store: it needs nats-server 2.12 .*; install' 'without a suitable server, none runs'
 done_testing
