@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use lib 'tests/release';
 use File::Temp 'tempdir';
+use POSIX ();
 use Release;
 
 my $tree = tempdir(CLEANUP => 1);
@@ -29,19 +30,31 @@ sub commands {
 	return @commands;
 }
 
-# Runs a test of the release with these programs. Returns the transcript with the results that they gave.
+# Starts a test of the release with these programs, in a copy of the tree. Returns a function that waits for the test, and
+# returns the transcript with the results that they gave.
 sub replay {
 	my ($test, $file, $transcript, $programs) = @_;
-	spew("$tree/$file", $transcript);
+	my $copy = tempdir(CLEANUP => 1);
+
+	must('cp', '-al', "$tree/.", $copy);
+	unlink "$copy/$file";
+	spew("$copy/$file", $transcript);
 	# `next` has the programs of tests/next, which were built with them.
 	for my $directory (qw(bin next)) {
-		unlink "$tree/build/$directory";
-		symlink $programs =~ s/bin$/$directory/r, "$tree/build/$directory" or die "cannot link $programs: $!\n";
+		symlink $programs =~ s/bin$/$directory/r, "$copy/build/$directory" or die "cannot link $programs: $!\n";
 	}
-	my (undef, $tap) = run(qw(tests/contain 0 env -C), $tree, 'UPDATE=1', "BUILD=$tree/build", $test);
-	my $count = commands($transcript);
-	die "cannot replay $file to its end:\n$tap\n" unless $tap =~ /^1\.\.$count$/m;
-	return slurp("$tree/$file");
+	my $pid = fork // die "cannot fork: $!\n";
+	if (!$pid) {
+		my (undef, $tap) = run(qw(tests/contain 0 env -C), $copy, 'UPDATE=1', "BUILD=$copy/build", $test =~ s/^\Q$tree/$copy/r);
+		spew("$copy/tap", $tap);
+		POSIX::_exit(0);
+	}
+	return sub {
+		waitpid $pid, 0;
+		my ($tap, $count) = (slurp("$copy/tap"), scalar commands($transcript));
+		die "cannot replay $file to its end:\n$tap\n" unless $tap =~ /^1\.\.$count$/m;
+		return slurp("$copy/$file");
+	};
 }
 
 sub exit_code {
@@ -134,8 +147,9 @@ for my $file (@files) {
 	my $test = $tests{$file} // die "cannot find the test that runs $file\n";
 	my $recorded = slurp("$tree/$file") =~ s/^< GET \/version 200 \K\{\}$/{Version:"20.10"}/mgr;
 	my $json = with_json($recorded);
+	my @with_json = map { replay($test, $file, $json, $_) } $json eq $recorded ? () : ($OLD, $NEW);
 
-	compare($file, $recorded, replay($test, $file, $recorded, $NEW), 1);
-	compare($file, (map { replay($test, $file, $json, $_) } $OLD, $NEW), 0) if $json ne $recorded;
+	compare($file, $recorded, replay($test, $file, $recorded, $NEW)->(), 1);
+	compare($file, (map { $_->() } @with_json), 0) if @with_json;
 }
 done_testing();

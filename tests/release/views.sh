@@ -20,7 +20,7 @@ view_commands() {
 		# shellcheck disable=SC2086 # the words of the verb
 		"$RELEASE/build/bin/ployzctl" $verb --help | sed -En "
 			s/^Usage: ployzctl $verb/$verb:/; T
-			s/\[TARGET\]/TARGET/; s/^plan: \[-f FILE\]\.\.\./plan: -f FILE/; s/ \[[^]]*\](\.\.\.)?//g
+			s/\[TARGET\]/TARGET/; s,\[/[A-Z]+\],,g; s/^plan: \[-f FILE\]\.\.\./plan: -f FILE/; s/ \[[^]]*\](\.\.\.)?//g
 			s,-f FILE,-f $view_files/shop.yaml,; s,FILE --key FILE,$view_files/backup --key $view_files/backup.key,
 			s, NS/VOLUME$, vault/data,; s/^schedule show: .*/schedule show: marker/
 			s/ NS\b| TARGET\.\.\./ shop/; s/ ID\b/ $view_deploy/; s/ MACHINE\b/ $view_machine/; s/ A$/ 1 2/; s/ N$/ $view_stores/
