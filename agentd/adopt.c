@@ -13,7 +13,7 @@ static void describe(struct control *control, const struct container_seen *seen)
 		control->service ? NULL : order_load(control->agentd, control->fact->id);
 
 	if (order)
-		control_describe(control, order->service, VOLUME_SET(order));
+		control_describe_order(control, order);
 	else
 		control_describe(control, seen->service, NULL);
 }
@@ -102,6 +102,11 @@ static void adopt_fact(struct instance *fact, void *userdata)
  * an inspection can prove that it is gone. */
 static void reconcile(struct control *control)
 {
+	if (!control->fact->job && control_job_is_replaced(control)) {
+		control_set_retiring(control);
+		control_command(control, EVENT_REMOVE, -1, NULL);
+		return;
+	}
 	if (control->container || control_is_busy(control) || control->order ||
 	    control->want != WANT_RUN)
 		control_continue(control);

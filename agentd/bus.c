@@ -237,6 +237,8 @@ static struct control *control_of_order(struct agentd *agentd, const struct agen
 	fact->digest = xstrdup(order->digest);
 	fact->hash = service_hash(order->service, order->digest);
 	fact->exit_code = -1;
+	if (order->address_of)
+		fact->address = xstrdup(facts_get(agentd->facts, order->address_of)->address);
 	for (size_t i = 0; i < order->service->n_ports; i++) {
 		struct port *port = array_add(fact->ports, fact->n_ports);
 
@@ -293,6 +295,23 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 	return false;
 }
 
+/* With another address, the dependents that the plan keeps would lose the service. */
+static bool has_address_to_take(struct bus_call *call, const struct agentd *agentd,
+				const struct agent_start *order)
+{
+	const struct instance *old =
+		order->address_of ? facts_get(agentd->facts, order->address_of) : NULL;
+
+	if (!order->address_of || (old && streq(old->ns, order->command.ns) &&
+				   streq(old->service, order->service->name) &&
+				   old->slot == order->slot && instance_holds_address(old)))
+		return true;
+	bus_call_failf(call, FAILURE_REFUSED, NEXT_DEPLOY,
+		       "cannot start %s: the instance whose address it takes has disappeared",
+		       order->instance);
+	return false;
+}
+
 /* An adopted instance that has not started takes its service from the repeated request. */
 static bool may_repeat(struct bus_call *call, const struct control *control,
 		       const struct agent_start *order)
@@ -338,7 +357,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 		    !is_permitted(call, &order->command, order->service, order->volumes,
 				  order->n_volumes) ||
 		    !is_within_policy(call, agentd, &order->command, order->service) ||
-		    is_aborted(call, agentd, order))
+		    is_aborted(call, agentd, order) || !has_address_to_take(call, agentd, order))
 			return;
 		control = control_of_order(agentd, order);
 		stored_mark(agentd, order->command.ns, order->digest);
@@ -434,6 +453,8 @@ static void command(struct bus_call *call, struct agentd *agentd, const struct a
 		fail_unsaved(call, agentd);
 		return;
 	}
+	if (control && event == EVENT_REMOVE && ref->retire && !control->fact->job)
+		control_set_retiring(control);
 	if (control && event == EVENT_REMOVE && ref->after_run && control->job.step >= JOB_STARTING)
 		records_set_flag(agentd->records, ref->instance, RECORD_REPLACED, true);
 	else if (control)

@@ -400,6 +400,23 @@ static void candidate_finish(struct zone_service *service)
 	service->n_slots = kept;
 }
 
+/* A candidate with the address of a committed slot serves that slot's clients before the commit. */
+static void pass_addresses(const struct zone_namespace *ns, const struct zone_service *candidate)
+{
+	struct zone_service *service = map_get(&ns->services, candidate->name);
+
+	for (size_t i = 0; service && i < service->n_slots; i++) {
+		struct zone_slot *slot = &service->slots[i];
+		const struct zone_slot *next =
+			slot->running ? NULL : zone_slot(candidate, slot->slot);
+
+		if (next && next->address == slot->address && streq(next->machine, slot->machine)) {
+			slot->ready = next->ready;
+			slot->running = next->running;
+		}
+	}
+}
+
 static void mark_followed(const struct zone_namespace *ns, const struct open_deploy *open)
 {
 	for (size_t i = 0; i < open->n_services; i++) {
@@ -447,8 +464,10 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 	}
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
-	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
+	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));) {
 		candidate_finish(item->value);
+		pass_addresses(ns, item->value);
+	}
 	if (ns->open)
 		mark_followed(ns, ns->head->open);
 	zone_rank(zone, ns);

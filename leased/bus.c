@@ -94,8 +94,12 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		capture_request_free(steal(request->capture));
 	if (check != check_branch && check != check_recovery)
 		lineage_free(steal(request->lineage));
-	if (check != check_recovery)
+	if (check != check_recovery) {
 		pairs_free(&request->references);
+		pairs_free(&request->hostnames);
+	}
+	if (check != check_manifest)
+		strv_free(steal(request->pull));
 	if (request->change && !streq(verb, VERB_VOLUME_IMPORT))
 		capture_free(steal(request->change->snapshot));
 	while (check != check_restore && check != check_recovery && request->n_fills)

@@ -54,6 +54,7 @@ static void answer(struct gathering *g)
 		.manifest = g->request->manifest,
 		.digests = &g->request->digests,
 		.references = &g->request->references,
+		.pull = g->request->pull,
 		.head = own ? own->head : NULL,
 		.entry = own ? own->stamp->sequence : 0,
 		.sequence = own && own->head->revision

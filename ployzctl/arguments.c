@@ -289,6 +289,18 @@ static int refuse_missing(const struct verb *verb)
 /* If `first` is set, the word directly follows the verb and may be a misspelt verb or a manifest
  * path given without -f. The error quotes only that word, because a later word may be the value of
  * a secret. */
+/* In `[--pull [SERVICE...]]`, the arguments need that option. */
+static bool lacks_option_for_words(const struct verb *verb, const struct command *command)
+{
+	for (const struct config_row *row = command->rows; row && row->key; row++) {
+		_cleanup_free_ char *form = xasprintf("[--%s [SERVICE", row->key);
+
+		if (row->type == CONFIG_BOOL && strstr(verb->arguments, form))
+			return !*(const bool *)((const char *)command->options + row->offset);
+	}
+	return false;
+}
+
 static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 {
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
@@ -409,6 +421,8 @@ int arguments_take(struct ployzctl *ctl, struct command *command)
 	count = strv_count(command->words);
 	if (count < verb->min)
 		return refuse_missing(verb);
+	if (count && lacks_option_for_words(verb, command))
+		return refuse_surplus(verb, command->words[0], true);
 	if (count > verb->max)
 		return refuse_surplus(verb, command->words[verb->max], verb->max == 0);
 	return count && verb->check ? verb->check(command->words[0]) : 0;

@@ -50,9 +50,10 @@ const struct verb verbs[] = {
 	  NULL, &options_plan, VERB_READS, 0, VERBS_DAILY, "-f shop.yaml" },
 	{ "deploy",
 	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
-	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v]",
-	  "Deploy a namespace and show its progress", verb_deploy, 0, 0, NULL, &options_deploy,
-	  VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
+	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v] "
+	  "[--pull [SERVICE...]]",
+	  "Deploy a namespace and show its progress", verb_deploy, 0, SIZE_MAX, NULL,
+	  &options_deploy, VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
 	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--dry-run] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, 1, 1,
 	  namespace_argument, &options_rollback, VERB_WRITES, 0, VERBS_DAILY, "shop --to 3" },

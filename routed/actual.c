@@ -202,7 +202,7 @@ int actual_read_older(struct actual *older, const char *reply)
 }
 
 /* Old processes are listed as `PID worker …` after the line `# old workers`. */
-char *actual_older_command(const char *reply)
+static char *worker_command(const char *reply, bool only_old, const char *text)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
 	struct strbuf command = STRBUF_INIT;
@@ -214,12 +214,50 @@ char *actual_older_command(const char *reply)
 
 		if ((*line)[0] == '#')
 			old = str_starts(*line, "# old workers");
-		else if (old && strv_count(words) > 1 && streq(words[1], "worker") &&
+		else if ((old || !only_old) && strv_count(words) > 1 && streq(words[1], "worker") &&
 			 int_parse(words[0], 1, INT32_MAX, &pid) == 0)
-			strbuf_printf(&command, "%s@!%lld show stat -1 4 -1",
-				      command.size ? ";" : "", (long long)pid);
+			strbuf_printf(&command, "%s@!%lld %s", command.size ? ";" : "",
+				      (long long)pid, text);
 	}
 	return command.size ? strbuf_steal(&command) : NULL;
+}
+
+char *actual_older_command(const char *reply)
+{
+	return worker_command(reply, true, "show stat -1 4 -1");
+}
+
+char *actual_sessions_command(const char *reply)
+{
+	return worker_command(reply, false, "show sess all");
+}
+
+/* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N …`.
+ */
+int64_t actual_count_streams(const char *reply, char *const *instances)
+{
+	_cleanup_free_ char *text = xstrdup(reply);
+	int64_t sessions = 0, streams = 0;
+	bool undecided = false;
+	char *rest = NULL;
+
+	for (char *line = strtok_r(text, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+		line += strspn(line, " ");
+		if (str_starts(line, "server=")) {
+			_cleanup_free_ char *instance = NULL;
+
+			line[strcspn(line, " ")] = '\0';
+			instance = role_instance(line + strlen("server="));
+			undecided = strv_contains(instances, instance);
+			sessions += undecided;
+		} else if ((str_starts(line, "task=") &&
+			    strstr(line, " nice=" EVENT_STREAM_NICE " ")) ||
+			   (str_starts(line, "txn=") && strstr(line, " status=101 "))) {
+			streams += undecided;
+			undecided = false;
+		}
+	}
+	return streams == sessions ? streams : -EBUSY;
 }
 
 /* Each line is `0x55… KEY VALUE`. If a key is repeated, HAProxy uses the first occurrence. */

@@ -4,6 +4,8 @@
 /* HAProxy may not yet count a connection that was just assigned to a server, so two consecutive
  * polls must find no connection. */
 #define QUIET_POLLS 2
+/* The description of a session has about 2 KB, and HAProxy pauses its threads to make it. */
+#define DESCRIBED_SESSIONS_MAX 5000
 
 /* Whether `applied` covers `wanted`; any applied table covers an empty `wanted`. */
 static bool reached(const struct watermark *applied, const struct watermark *wanted)
@@ -199,4 +201,65 @@ bool confirmation_add_drained(struct routed *routed, struct bus_call *call)
 void confirmation_answer_drained(struct routed *routed)
 {
 	waiters_answer(&routed->drained_waiters, answer_drained, routed);
+}
+
+/* --- drained, apart from WebSockets and event streams */
+
+struct stream_search {
+	struct routed *routed;
+	uint64_t began_usec;
+	const char *sessions; /* HAProxy's reply; NULL: only `wanted` is set */
+	bool wanted;
+};
+
+static bool answer_streams(struct waiter *waiter, void *userdata)
+{
+	struct stream_search *search = userdata;
+	const struct routed *routed = search->routed;
+	const struct drained_request *request = bus_call_request(waiter->call);
+	const int64_t count = connections_in(&routed->actual, request->instances) +
+			      connections_in(&routed->older, request->instances);
+
+	if (!count || !request->streams_ms || !is_countable(routed, request) ||
+	    may_be_older(routed, request->instances) ||
+	    search->began_usec < waiter->since_usec + (uint64_t)request->streams_ms * 1000)
+		return false;
+	search->wanted = true;
+	if (!search->sessions || actual_count_streams(search->sessions, request->instances) < count)
+		return false;
+	bus_call_ok(waiter->call, &(struct drained){ .connections = count, .only_streams = true });
+	return true;
+}
+
+static void on_sessions(int error, char *const *replies, void *userdata)
+{
+	struct routed *routed = userdata;
+	struct stream_search search = { .routed = routed, .began_usec = routed->streams_usec };
+
+	routed->streams = NULL;
+	if (error) {
+		log_errno(LOG_WARNING, error, "cannot read HAProxy's sessions");
+		return;
+	}
+	search.sessions = replies[0];
+	waiters_answer(&routed->drained_waiters, answer_streams, &search);
+}
+
+void confirmation_find_streams(struct routed *routed, const char *processes)
+{
+	struct stream_search search = { .routed = routed, .began_usec = boot_now_usec() };
+	_cleanup_free_ char *command = actual_sessions_command(processes);
+	int64_t sessions = 0;
+
+	for (size_t i = 0; i < routed->actual.n_servers; i++)
+		sessions += routed->actual.servers[i].connections;
+	if (!command || routed->streams || search.began_usec - routed->streams_usec < POLL_USEC ||
+	    sessions > DESCRIBED_SESSIONS_MAX)
+		return;
+	waiters_answer(&routed->drained_waiters, answer_streams, &search);
+	if (!search.wanted)
+		return;
+	routed->streams_usec = search.began_usec;
+	haproxy_master(routed->loop, routed->master, command, on_sessions, routed,
+		       &routed->streams);
 }

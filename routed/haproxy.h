@@ -32,6 +32,8 @@
 /* Seconds after which no request can still refer to a closed server or its backend. This exceeds
  * one connection attempt plus the delay before the next attempt. */
 #define CLOSED_S 10
+/* Marks an event stream in `show sess all`. HAProxy 2.6 has no free counter for that. */
+#define EVENT_STREAM_NICE "1"
 
 /* --- actual.c */
 
@@ -77,6 +79,11 @@ char *actual_older_command(const char *reply);
 /* Parses the reply to the command from actual_older_command() and adds each server's connections to
  * `older`. Returns 0 or -EBADMSG. */
 int actual_read_older(struct actual *older, const char *reply);
+/* Like actual_older_command(), but the command describes the sessions of all processes. */
+char *actual_sessions_command(const char *reply);
+/* Counts the WebSockets and event streams of these instances in the reply to that command. Returns
+ * -EBUSY if they also have another session. */
+int64_t actual_count_streams(const char *reply, char *const *instances);
 
 /* --- diff.c */
 

@@ -137,6 +137,8 @@ struct routed {
 	struct timer *timer;		/* timeout for states that have no session */
 	struct waiters applied_waiters; /* `applied` requests */
 	struct waiters drained_waiters; /* `drained` requests */
+	struct session *streams;	/* reads HAProxy's sessions for them, or NULL */
+	uint64_t streams_usec;		/* CLOCK_BOOTTIME at which it has last begun */
 };
 void sync_start(struct routed *routed);
 void sync_free(struct routed *routed);
@@ -208,6 +210,9 @@ bool confirmation_add_drained(struct routed *routed, struct bus_call *call);
 void confirmation_answer_applied(struct routed *routed);
 /* Answers the `drained` requests that are satisfied or have timed out; call it once per poll. */
 void confirmation_answer_drained(struct routed *routed);
+/* Looks for `drained` requests that wait only for streams. `processes` is the reply to `show proc`.
+ */
+void confirmation_find_streams(struct routed *routed, const char *processes);
 
 /* --- traffic.c */
 

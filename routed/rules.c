@@ -29,10 +29,21 @@ static const char *const identity[] = {
 	"forwarded -m sub", "x-real-ip",      "client-ip -m end",
 	"cf-connecting-ip", "x-original-url", "x-rewrite-url",
 };
-/* Hop-by-hop headers, and headers that are unsafe with CGI. CGI maps `-` to `_`, so a service could
- * mistake X_Real_IP for X-Real-IP, and Proxy for the variable HTTP_PROXY. */
+/* Hop-by-hop headers, and Proxy, which CGI turns into the variable HTTP_PROXY. */
 static const char *const hop[] = {
-	"_ -m sub", "proxy", "proxy-connection", "keep-alive", "http2-settings",
+	"proxy",
+	"proxy-connection",
+	"keep-alive",
+	"http2-settings",
+};
+/* CGI maps `-` to `_`, so a service could mistake these for the headers above. A trusted load
+ * balancer passes them on from any client. */
+static const char *const underscored[] = {
+	"_forwarded -m sub", "forwarded_ -m sub", "client_ip -m end", "_client-ip -m end",
+	"x_real_ip",	     "x_real-ip",	  "x-real_ip",	      "cf_connecting_ip",
+	"cf_connecting-ip",  "cf-connecting_ip",  "x_original_url",   "x_original-url",
+	"x-original_url",    "x_rewrite_url",	  "x_rewrite-url",    "x-rewrite_url",
+	"proxy_connection",
 };
 
 bool rules_network_valid(const char *network)
@@ -125,6 +136,8 @@ static void remove_headers(struct strbuf *out, const struct render *render)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(hop); i++)
 		strbuf_printf(out, "\thttp-request del-header %s\n", hop[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(underscored); i++)
+		strbuf_printf(out, "\thttp-request del-header %s\n", underscored[i]);
 	rule(out, "del-header upgrade if { req.fhdr(upgrade) -m sub -i h2c }");
 	rule(out, "del-header connection unless { req.fhdr(upgrade) -m found }");
 	rule(out, "set-header connection upgrade if { req.fhdr(upgrade) -m found }");
@@ -260,6 +273,8 @@ static void add_scheme(struct strbuf *out, const struct render *render)
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
+	strbuf_puts(out, "\thttp-response set-nice " EVENT_STREAM_NICE
+			 " if { res.fhdr(content-type) -i -m beg text/event-stream }\n");
 	add_client(out, render);
 	add_scheme(out, render);
 	strbuf_printf(

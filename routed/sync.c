@@ -139,6 +139,8 @@ static enum sync_state after_list(struct routed *routed)
 
 	if (master_is_restarting(routed))
 		return end_cycle(routed);
+	if (!routed->session_error)
+		confirmation_find_streams(routed, routed->replies[0]);
 	if (command)
 		return ask_master(routed, SYNC_COUNTING, command);
 	actual_clear(&routed->older);
@@ -586,6 +588,7 @@ void sync_start(struct routed *routed)
 
 void sync_free(struct routed *routed)
 {
+	session_free(steal(routed->streams));
 	session_free(steal(routed->session));
 	loader_free(routed->loader);
 	timer_free(routed->timer);

@@ -16,6 +16,8 @@ struct query {
 	struct query_item *items;
 	size_t n_items;
 	struct timer *limit;
+	struct port_checks *checks; /* borrowed from the request, or NULL */
+	struct port_probe *ports;   /* NULL: no test is pending */
 };
 TAILQ_HEAD(query_list, query);
 
@@ -37,6 +39,7 @@ static void query_free(struct query *query)
 {
 	TAILQ_REMOVE(&query->queries->list, query, link);
 	timer_free(query->limit);
+	port_probe_free(query->ports);
 	for (size_t i = 0; i < query->n_items; i++)
 		free(query->items[i].id);
 	free(query->items);
@@ -107,6 +110,7 @@ struct agent_instance queries_describe(const struct agentd *agentd, struct insta
 		.sequence = fact ? (int64_t)facts_sequence(agentd->facts, fact) : 0,
 		.finishing = control && control_job_is_replaced(control),
 		.crash = control ? control->crash : NULL,
+		.miss = control ? control->miss : NULL,
 	};
 }
 
@@ -114,7 +118,7 @@ static void answer(struct query *query)
 {
 	_cleanup_free_ struct agent_instance *instances =
 		xcalloc(query->n_items + 1, sizeof(*instances));
-	const struct agent_probed probed = { instances, query->n_items };
+	const struct agent_probed probed = { instances, query->n_items, query->checks };
 
 	for (size_t i = 0; i < query->n_items; i++)
 		instances[i] =
@@ -146,8 +150,32 @@ void queries_poll(struct queries *queries)
 
 	for (; query; query = next) {
 		next = TAILQ_NEXT(query, link);
-		if (all_inspected(query) && all_stored(query))
+		if (!query->ports && all_inspected(query) && all_stored(query))
 			answer(query);
+	}
+}
+
+static void on_ports(void *userdata)
+{
+	struct query *query = userdata;
+
+	port_probe_free(steal(query->ports));
+	queries_poll(query->queries);
+}
+
+static void test_ports(struct query *query, struct port_checks *checks)
+{
+	struct agentd *agentd = query->queries->agentd;
+
+	query->checks = checks;
+	query->ports = port_probe_new(agentd, QUERY_USEC, on_ports, query);
+	for (size_t i = 0; i < checks->count; i++) {
+		const struct control *control =
+			control_get(agentd, checks->items[i].instance ?: "");
+		const bool runs = control && streq(control->fact->ns, query->ns) && !control->ended;
+
+		port_probe_add(query->ports, runs ? control_probe_address(control) : NULL,
+			       &checks->items[i]);
 	}
 }
 
@@ -169,5 +197,7 @@ void queries_serve(struct queries *queries, struct bus_call *call,
 		item->id = xstrdup(*id);
 		item->inspection = control ? control_inspect(control) : 0;
 	}
+	if (request->ports)
+		test_ports(query, request->ports);
 	queries_poll(queries);
 }

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "lib/model/mounts.h"
 #include "lib/model/targets.h"
 
 #define SECOND_TARGETS "/.ployz-volumes"
@@ -191,6 +192,19 @@ static void add_resolver(const struct service *service, const char *source, json
 		add_file(mounts, source, RESOLVER_FILE);
 }
 
+/* The file is writable, like the engine's own. */
+static void add_name_file(const struct service *service, const struct container_context *context,
+			  const char *name, json_t *mounts)
+{
+	_cleanup_free_ char *source = xasprintf("%s/%s", context->files, name);
+	_cleanup_free_ char *target = xasprintf("/etc/%s", name);
+
+	if (!service_mounts_path(service, target))
+		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type", "bind",
+							"Source", source, "Target", target,
+							"ReadOnly", service->read_only));
+}
+
 /* Podman ignores NoCopy, and has that option only in a syntax that cannot express every target.
  * Returns false for such a target. */
 static bool add_uncopied(json_t *host, const char *name, const struct mount *mount)
@@ -253,5 +267,9 @@ int container_set_mounts(const struct service *service, const char *ns,
 	}
 	add_files(&targets, context, mounts);
 	add_resolver(service, context->resolver, mounts);
+	if (container_hides_hostname(service, context)) {
+		add_name_file(service, context, "hostname", mounts);
+		add_name_file(service, context, "hosts", mounts);
+	}
 	return 0;
 }

@@ -312,22 +312,6 @@ static void set_privileges(const struct service *service, const struct container
 		json_object_set_new(host, "Privileged", json_true());
 }
 
-/* The engines would replace `host-gateway` with an address of their default network, if at all. */
-static json_t *hosts_of(const struct service *service, const struct container_context *context)
-{
-	const char *machine = service->host_network ? "127.0.0.1" : context->bridge_address;
-	json_t *list = json_array();
-
-	for (char **host = service->extra_hosts; *host; host++) {
-		const char *address = strchr(*host, ':') + 1;
-
-		json_array_append_new(
-			list, json_sprintf("%.*s%s", (int)(address - *host), *host,
-					   streq(address, "host-gateway") ? machine : address));
-	}
-	return list;
-}
-
 static json_t *devices_of(char *const *devices)
 {
 	json_t *list = json_array();
@@ -343,8 +327,7 @@ static json_t *devices_of(char *const *devices)
 	return list;
 }
 
-static void set_options(const struct service *service, const struct container_context *context,
-			json_t *body, json_t *host)
+static void set_options(const struct service *service, json_t *body, json_t *host)
 {
 	if (service->working_dir)
 		json_object_set_new(body, "WorkingDir", json_string(service->working_dir));
@@ -356,8 +339,6 @@ static void set_options(const struct service *service, const struct container_co
 		json_object_set_new(host, "ReadonlyRootfs", json_true());
 	if (service->group_add)
 		json_object_set_new(host, "GroupAdd", container_strings(service->group_add));
-	if (service->extra_hosts)
-		json_object_set_new(host, "ExtraHosts", hosts_of(service, context));
 	if (service->devices)
 		json_object_set_new(host, "Devices", devices_of(service->devices));
 }
@@ -387,15 +368,14 @@ static int common(const struct service *service, const char *ns, const struct vo
 	json_object_set_new(body, "Healthcheck", json_pack("{s:[s]}", "Test", "NONE"));
 	if (service->user)
 		json_object_set_new(body, "User", json_string(service->user));
-	if (service->hostname)
-		json_object_set_new(body, "Hostname", json_string(service->hostname));
+	container_set_names(service, context, body);
 	/* In seconds; applies to stops that agentd does not request, such as at shutdown. */
 	json_object_set_new(body, "StopTimeout",
 			    json_integer((json_int_t)((service->stop_grace + 999999) / 1000000)));
 	if (service->stop_signal)
 		json_object_set_new(body, "StopSignal", json_string(service->stop_signal));
 	set_privileges(service, context, host);
-	set_options(service, context, body, host);
+	set_options(service, body, host);
 	set_network(service, ns, context, body, host);
 	set_limits(service, context, host);
 	return container_set_mounts(service, ns, volumes, context, host, failure);
@@ -449,7 +429,7 @@ static bool is_cleared(char *const *list)
 
 bool container_needs_image(const struct service *service)
 {
-	return (is_cleared(service->entrypoint) && !service->command) ||
+	return service->hostname || (is_cleared(service->entrypoint) && !service->command) ||
 	       (is_cleared(service->command) && !service->entrypoint);
 }
 

@@ -122,7 +122,9 @@ static void on_answer(const struct http_answer *http, void *userdata)
 {
 	struct engine_request *request = userdata;
 	struct engine *engine = request->engine;
-	_cleanup_json_ json_t *json = json_loadb(http->body, http->size, JSON_DECODE_ANY, NULL);
+	/* A host name can end with a zero byte; see container-names.c. */
+	_cleanup_json_ json_t *json =
+		json_loadb(http->body, http->size, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 	_cleanup_free_ char *message = message_of(engine, http, json);
 	struct engine_answer answer = { http->error, http->error < 0 ? 0 : http->status,
 					json,	     message,

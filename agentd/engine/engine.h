@@ -198,7 +198,17 @@ struct container_context {
 	int64_t cpus;			 /* of the machine; 0: unknown */
 	/* This process's hard limits; the engine may be unable to grant higher ones. */
 	uint64_t nofile, nproc;
+	const char *hostname; /* as in struct agent_start */
 };
+/* Whether the service's host name is kept from Docker's resolver. The container then mounts the
+ * files `hostname` and `hosts` of context->files. */
+bool container_hides_hostname(const struct service *service,
+			      const struct container_context *context);
+/* Returns the text of that `hosts`, which the caller frees. */
+char *container_hosts_text(const struct service *service, const struct container_context *context);
+/* Sets the host name and `extra_hosts` in a body that has its variables. */
+void container_set_names(const struct service *service, const struct container_context *context,
+			 json_t *body);
 /* Validates the service as it would be validated in a manifest. Returns 0, or -EINVAL with
  * `failure`. The functions below run the same check. */
 int container_permit(const char *ns, const struct service *service, const struct volume *volumes,

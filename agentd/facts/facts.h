@@ -51,7 +51,7 @@ enum record_flag {
 	RECORD_RESUMED,	   /* the last command for the instance was a resume */
 	RECORD_FINISHED,   /* the container must not be started again */
 	RECORD_UNPROBED,   /* the probe that was guessed from its image never succeeded */
-	RECORD_REPLACED,   /* the instance of a job is removed when its run has ended */
+	RECORD_REPLACED,   /* the instance is removed when its run or its process has ended */
 	RECORD_RESTARTING, /* agentd stops the container in order to start it again */
 	RECORD_FLAGS,
 };

@@ -16,8 +16,9 @@ bool control_is_finishing(const struct control *control, int64_t exit_code)
 {
 	const struct service *service = control->service;
 
-	if (exit_code != 0 || !service || control->fact->state > INSTANCE_UNREADY ||
-	    control->verdict != EVENT_COUNT || control->signalled)
+	if ((exit_code != 0 && !control->may_fail) || !service ||
+	    control->fact->state > INSTANCE_UNREADY || control->verdict != EVENT_COUNT ||
+	    control->signalled)
 		return false;
 	if (service->once)
 		return control->events != EVENTS_MISSED;

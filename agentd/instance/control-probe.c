@@ -99,19 +99,26 @@ static void on_probe(enum event event, const char *result, void *userdata)
 		take_miss(control, result);
 }
 
+const char *control_probe_address(const struct control *control)
+{
+	if (control->service && control->service->host_network)
+		return control->agentd->network.address;
+	return control->fact->address;
+}
+
 void control_probe(struct control *control)
 {
-	const char *address = control->fact->address;
+	const char *address = control_probe_address(control);
 
 	prober_free(steal(control->prober));
 	if (control->frozen)
 		return;
-	if (control->service && control->service->host_network)
-		address = control->agentd->network.address;
 	control->prober = prober_new(control->agentd, control->service, control->container, address,
 				     control->fact->state == INSTANCE_READY, on_probe, control);
 	if (control->uptime_usec && control->fact->state == INSTANCE_STARTING)
 		prober_use_uptime(control->prober, control->uptime_usec);
+	if (control->fact->state == INSTANCE_STARTING)
+		prober_use_expected(control->prober, control->expected, &control->miss);
 	if (control->fact->unhealthy)
 		prober_use_unhealthy(control->prober);
 	prober_use_image(control->prober, control->fact);

@@ -46,6 +46,8 @@ void control_free(struct control *control)
 	image_scans_cancel(control->scan);
 	announce_free(control->announcement);
 	prober_free(control->prober);
+	probe_miss_free(control->miss);
+	port_checks_free(control->expected);
 	timer_free(control->restart);
 	timer_free(control->quiet);
 	service_free(control->service);
@@ -88,6 +90,16 @@ void control_describe(struct control *control, const struct service *service,
 	conflicts_describe(control->fact->ns, control->fact->epoch, service, volumes,
 			   &control->writer);
 	publish_ports(control);
+}
+
+void control_describe_order(struct control *control, const struct agent_start *order)
+{
+	control_describe(control, order->service, VOLUME_SET(order));
+	control->may_fail = order->may_fail;
+	if (!control->expected)
+		control->expected = codec_copy(&port_checks_schema, order->expected);
+	if (!control->fact->hostname)
+		control->fact->hostname = xstrdup(order->hostname);
 }
 
 void control_set_container(struct control *control, const char *id)
@@ -381,6 +393,7 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 		if (!confirmed)
 			return control_died(control, seen->exit_code);
 		control_set_finished(control, true);
+		control->fact->exit_code = seen->exit_code;
 		return true;
 	}
 	if (due && (!seen->engine_restarts || (left && may_finish))) {
@@ -524,7 +537,7 @@ void control_take_order(struct control *control, struct agent_start *order)
 	agent_start_free(control->order);
 	control->order = order;
 	control->uptime_usec = order->uptime;
-	control_describe(control, order->service, VOLUME_SET(order));
+	control_describe_order(control, order);
 	if (!control->mounts)
 		control->mounts = mounts_names(control->agentd, order->command.ns, order->service,
 					       VOLUME_SET(order));
@@ -570,6 +583,18 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (grace_ms >= 0)
 		control->grace_ms = grace_ms;
 	return control_event(control, event, NULL);
+}
+
+void control_set_retiring(struct control *control)
+{
+	struct agentd *agentd = control->agentd;
+
+	if (control->fact->retiring)
+		return;
+	control->fact->retiring = true;
+	facts_touch(agentd->facts, control->fact);
+	records_set_restart(agentd->records, control->fact->id, false);
+	records_set_flag(agentd->records, control->fact->id, RECORD_REPLACED, true);
 }
 
 bool control_is_out_of_service(const struct control *control)

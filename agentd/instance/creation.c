@@ -3,6 +3,7 @@
 #include "agentd/instance/instance.h"
 
 #include "agentd/agentd.h"
+#include "lib/model/hostname.h"
 
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure)
@@ -37,6 +38,9 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	if (r >= 0 && service_has_address(service))
 		r = files_write_resolver(agentd, what->name, sealed.ns, &resolver, failure);
 	context.resolver = resolver;
+	context.hostname = start && hostname_is_valid(start->hostname) ? start->hostname : NULL;
+	if (r >= 0)
+		r = files_write_hosts(service, &context, failure);
 	if (r >= 0)
 		r = secrets_open(agentd, what->name, service, &sealed, &opened, failure);
 	if (r >= 0 && start)

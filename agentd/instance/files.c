@@ -43,6 +43,29 @@ int files_write_resolver(const struct agentd *agentd, const char *instance, cons
 	return 0;
 }
 
+static int write_text(const char *directory, const char *name, const char *text)
+{
+	_cleanup_free_ char *path = xasprintf("%s/%s", directory, name);
+
+	return file_write_atomic(path, text, strlen(text), 0644);
+}
+
+int files_write_hosts(const struct service *service, const struct container_context *context,
+		      struct failure *failure)
+{
+	_cleanup_free_ char *name = NULL, *hosts = NULL;
+	int r = 0;
+
+	if (!container_hides_hostname(service, context))
+		return 0;
+	name = xasprintf("%s\n", service->hostname);
+	hosts = container_hosts_text(service, context);
+	r = write_text(context->files, "hostname", name);
+	if (r >= 0)
+		r = write_text(context->files, "hosts", hosts);
+	return r < 0 ? write_failure(context->files, r, failure) : 0;
+}
+
 /* Returns where a file, or a mount point in a directory of `files`, is on the machine. */
 static char *place_of(const char *directory, const struct target *target)
 {

@@ -36,6 +36,8 @@ enum schedule_verdict { SCHEDULE_WAIT, SCHEDULE_MISSED, SCHEDULE_EXHAUSTED };
 /* Records a failed probe; *ret_usec is the delay until the next probe. */
 enum schedule_verdict schedule_missed(struct schedule *schedule, const struct ready *ready,
 				      uint64_t now, uint64_t *ret_usec);
+/* Returns the longest delay between the probes of an instance that is not ready. */
+uint64_t schedule_unready_usec(const struct ready *ready);
 /* Returns the delay before another command may start beside this many that are stuck. */
 uint64_t schedule_stuck(size_t count);
 /* Counts a restart and returns its delay; `ran_usec` is how long the process ran. */
@@ -74,6 +76,15 @@ void exec_probe_start(struct exec_probe *probe);
 void exec_probe_cancel(struct exec_probe *probe);
 void exec_probe_free(struct exec_probe *probe);
 
+/* --- port-probe.c */
+struct port_probe;
+/* `fn` is called when the last test has ended, never from within port_probe_add(). */
+struct port_probe *port_probe_new(struct agentd *agentd, uint64_t timeout_usec, loop_fn fn,
+				  void *userdata);
+/* Starts a test, which stores its results in `check`. `address` may be NULL. */
+void port_probe_add(struct port_probe *probe, const char *address, struct port_check *check);
+void port_probe_free(struct port_probe *probe);
+
 /* --- prober.c */
 struct prober;
 typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
@@ -86,6 +97,10 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 void prober_use_uptime(struct prober *prober, uint64_t usec);
 /* Applies `ready.image` to a new prober. `fact` must outlive the prober. */
 void prober_use_image(struct prober *prober, const struct instance *fact);
+/* Has a new prober also require `expected`, which may be NULL, and keep its last failure in *miss,
+ * until the instance is ready. Both must outlive the prober. */
+void prober_use_expected(struct prober *prober, struct port_checks *expected,
+			 struct probe_miss **miss);
 /* Notifies a new prober that the process has been ready, and has then failed its probes. */
 void prober_use_unhealthy(struct prober *prober);
 /* Suspends or resumes the probes. */
@@ -176,6 +191,9 @@ struct control {
 	struct job_state job;
 	struct excerpt *crash; /* as in struct agent_instance */
 	struct engine_request *crash_request;
+	struct probe_miss *miss;      /* as in struct agent_instance */
+	struct port_checks *expected; /* this field and the next: as in its start request */
+	bool may_fail;
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */
@@ -198,6 +216,8 @@ uint64_t control_inspect(struct control *control);
  * conflicts_describe(), and `service` may be NULL. */
 void control_describe(struct control *control, const struct service *service,
 		      const struct volume_set *volumes);
+/* Like control_describe(), with all that a start request adds to the service. */
+void control_describe_order(struct control *control, const struct agent_start *order);
 /* Takes ownership of the start request, without acting on it. */
 void control_take_order(struct control *control, struct agent_start *order);
 void control_order(struct control *control, const struct agent_start *order);
@@ -205,6 +225,8 @@ void control_order(struct control *control, const struct agent_start *order);
  * is kept. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
+/* Marks the instance, so that its removal continues after a restart of agentd or the machine. */
+void control_set_retiring(struct control *control);
 /* Whether the instance is draining or stopped, and is not being removed. `control` may be NULL. */
 bool control_is_out_of_service(const struct control *control);
 /* Resumes the instance if it is out of service. `control` may be NULL. */
@@ -236,6 +258,8 @@ void control_last_output(struct control *control, engine_fn fn, struct engine_re
 bool control_is_deploying(const struct control *control);
 
 /* --- control-probe.c: the probes of an instance */
+/* Returns the address (borrowed) at which agentd reaches the instance, or NULL. */
+const char *control_probe_address(const struct control *control);
 /* Replaces the instance's prober. */
 void control_probe(struct control *control);
 /* Applies the settings of a head that names the instance. */
@@ -308,7 +332,7 @@ struct writers {
 	struct map commands; /* name of a pre_deploy container that may run → struct writer */
 	unsigned booting;    /* pending start requests of boot.c */
 };
-/* Whether both need the same host port, or the same volume that has one writer. */
+/* Whether both need the same host port or address, or the same volume that has one writer. */
 bool writers_conflict(const struct control *a, const struct control *b);
 /* Whether no other container can write to the instance's exclusive volumes. If one can, a new
  * instance fails unless that container is on its way out, and any other waits for `changed`. */
@@ -388,6 +412,10 @@ int files_write(const struct agentd *agentd, const char *instance, const struct 
  * Returns 0, or a negative errno with `failure`. */
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,
 			 char **ret_path, struct failure *failure);
+/* Writes a container's `hostname` and `hosts` if container_hides_hostname() holds. Returns 0, or a
+ * negative errno with `failure`. */
+int files_write_hosts(const struct service *service, const struct container_context *context,
+		      struct failure *failure);
 void files_remove(const struct agentd *agentd, const char *instance);
 void container_context_fill(const struct agentd *agentd, struct container_context *context);
 

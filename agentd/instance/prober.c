@@ -9,8 +9,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define PROBE_ANSWER_MAX (64 * 1024) /* only the HTTP status is evaluated */
-#define THAW_USEC (10 * 1000000ull)  /* for the engine to resume a container after a freeze */
+#define PROBE_ANSWER_MAX (64 * 1024)	/* only the HTTP status is evaluated */
+#define THAW_USEC (10 * 1000000ull)	/* for the engine to resume a container after a freeze */
+#define EXPECTED_USEC (10 * 1000000ull) /* the first page of a new process can be slow */
 
 struct prober {
 	struct agentd *agentd;
@@ -29,8 +30,11 @@ struct prober {
 	const struct instance *fact;	   /* set if the probe comes from the image */
 	bool needs_image;		   /* the image has not been inspected yet */
 	struct image_probe image;
-	size_t port;	    /* index of the exposed port to try */
-	size_t ports_tried; /* exposed ports that the running probe has found closed */
+	size_t port;		      /* index of the exposed port to try */
+	size_t ports_tried;	      /* exposed ports that the running probe has found closed */
+	struct port_checks *expected; /* this field and the next: see prober_use_expected() */
+	struct probe_miss **miss;
+	struct port_probe *ports;
 	prober_fn fn;
 	void *userdata;
 };
@@ -44,27 +48,133 @@ static void cancel_probe(struct prober *prober)
 	prober->fd = -1;
 	http_cancel(steal(prober->http));
 	exec_probe_cancel(prober->exec);
+	port_probe_free(steal(prober->ports));
 	engine_cancel(steal(prober->inspection));
 }
 
 /* Ends a probe without a verdict on the service. */
 static void skipped(struct prober *prober)
 {
+	const bool ready = prober->schedule.ready && !prober->schedule.failures;
+
 	cancel_probe(prober);
 	prober->schedule.missed = 0;
-	timer_arm(prober->due, prober->ready.interval);
+	timer_arm(prober->due,
+		  ready ? prober->ready.interval : schedule_unready_usec(&prober->ready));
+}
+
+static bool has_probe(const struct prober *prober)
+{
+	return prober->ready.http || prober->ready.tcp || prober->ready.exec ||
+	       prober->image.n_ports;
+}
+
+static void report_pass(struct prober *prober)
+{
+	const bool changed = !prober->schedule.ready || prober->schedule.failures > 0;
+	const uint64_t usec = schedule_passed(&prober->schedule, &prober->ready);
+
+	if (prober->miss)
+		probe_miss_free(steal(*prober->miss));
+	prober->miss = NULL;
+	prober->expected = NULL;
+	if (has_probe(prober))
+		timer_arm(prober->due, usec);
+	/* Call back last, because the callback may free the prober. */
+	if (changed || !has_probe(prober))
+		prober->fn(EVENT_PASSED, NULL, prober->userdata);
+}
+
+/* `check` is the expected test that has failed, or NULL. */
+static void keep_miss(const struct prober *prober, const char *why, const struct port_check *check)
+{
+	_cleanup_(strv_freep) char **parts = strv_split(why, PROBE_OUTPUT_MARK);
+	_cleanup_free_ char *text = strv_join(parts, "");
+	const struct probe_miss miss = { text, check != NULL, check ? check->status : 0 };
+
+	probe_miss_free(*prober->miss);
+	*prober->miss = codec_copy(&probe_miss_schema, &miss);
+}
+
+static bool is_guessing(const struct prober *prober)
+{
+	return prober->image.guess_usec && prober->fact->state == INSTANCE_STARTING;
+}
+
+static void report_miss(struct prober *prober, const char *why, const struct port_check *check)
+{
+	uint64_t now = boot_now_usec(), usec = 0;
+	enum schedule_verdict verdict =
+		schedule_missed(&prober->schedule, &prober->ready, now, &usec);
+
+	/* A slow probe would take far longer than the deadline to use up `retries`. */
+	if ((prober->image.exec || check) && !prober->schedule.ready &&
+	    now - prober->schedule.begun >= ready_deadline_usec(&prober->ready))
+		verdict = SCHEDULE_EXHAUSTED;
+	timer_arm(prober->due, usec);
+	if (prober->miss)
+		keep_miss(prober, why, check);
+	if (verdict == SCHEDULE_MISSED) {
+		prober->fn(EVENT_MISSED, why, prober->userdata);
+	} else if (verdict == SCHEDULE_EXHAUSTED && (check || !is_guessing(prober))) {
+		_cleanup_free_ char *reason = xasprintf("not ready after %lld probes: %s",
+							(long long)prober->schedule.failures, why);
+
+		prober->fn(EVENT_EXHAUSTED, reason, prober->userdata);
+	}
+}
+
+/* Returns how the test has failed, or NULL. The caller frees the result. */
+static char *check_failure(const struct port_check *check)
+{
+	const long long port = check->port;
+
+	if (!check->open)
+		return xasprintf("unlike the old instance, it accepts no connection on port %lld "
+				 "from outside its container",
+				 port);
+	if (!check->host || port_check_has_page(check))
+		return NULL;
+	if (!check->status)
+		return xasprintf("unlike the old instance, it does not answer GET / on port %lld",
+				 port);
+	return xasprintf("unlike the old instance, it answers GET / on port %lld with status %lld",
+			 port, (long long)check->status);
+}
+
+static void on_ports(void *userdata)
+{
+	struct prober *prober = userdata;
+
+	cancel_probe(prober);
+	for (size_t i = 0; i < prober->expected->count; i++) {
+		_cleanup_free_ char *why = check_failure(&prober->expected->items[i]);
+
+		if (why) {
+			report_miss(prober, why, &prober->expected->items[i]);
+			return;
+		}
+	}
+	report_pass(prober);
 }
 
 static void passed(struct prober *prober)
 {
-	bool changed = !prober->schedule.ready || prober->schedule.failures > 0;
-
 	cancel_probe(prober);
 	prober->ports_tried = 0;
-	timer_arm(prober->due, schedule_passed(&prober->schedule, &prober->ready));
-	/* Call back last, because the callback may free the prober. */
-	if (changed)
-		prober->fn(EVENT_PASSED, NULL, prober->userdata);
+	if (!prober->expected) {
+		report_pass(prober);
+		return;
+	}
+	prober->ports = port_probe_new(prober->agentd, EXPECTED_USEC, on_ports, prober);
+	for (size_t i = 0; i < prober->expected->count; i++) {
+		struct port_check *check = &prober->expected->items[i];
+
+		/* The image's HEALTHCHECK judges the pages. */
+		if (prober->ready.exec)
+			free(steal(check->host));
+		port_probe_add(prober->ports, prober->address, check);
+	}
 }
 
 static void drop_guess(struct prober *prober)
@@ -72,7 +182,9 @@ static void drop_guess(struct prober *prober)
 	log_info("%s: the probe from %s has never succeeded; the instance is no longer probed",
 		 prober->fact->id, prober->image.source);
 	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, true);
-	prober->fn(EVENT_PASSED, NULL, prober->userdata);
+	prober->ready.exec = NULL;
+	prober->image.n_ports = 0;
+	passed(prober);
 }
 
 /* Selects the next exposed port. Returns false if the running probe has tried them all. */
@@ -91,32 +203,15 @@ static void missed(struct prober *prober, const char *error)
 	_cleanup_free_ char *why = image->source
 					   ? xasprintf("%s (probe from %s)", error, image->source)
 					   : xstrdup(error);
-	bool guessing = image->guess_usec && prober->fact->state == INSTANCE_STARTING;
-	uint64_t now = boot_now_usec(), ran = now - prober->schedule.begun, usec;
-	enum schedule_verdict verdict;
 
 	cancel_probe(prober);
-	if (next_port(prober)) {
+	if (next_port(prober))
 		timer_arm(prober->due, 0);
-		return;
-	}
-	if (guessing && ran >= image->guess_usec) {
+	else if (is_guessing(prober) &&
+		 boot_now_usec() - prober->schedule.begun >= image->guess_usec)
 		drop_guess(prober);
-		return;
-	}
-	verdict = schedule_missed(&prober->schedule, &prober->ready, now, &usec);
-	/* A slow HEALTHCHECK would take far longer than the deadline to use up `retries`. */
-	if (image->exec && !prober->schedule.ready && ran >= ready_deadline_usec(&prober->ready))
-		verdict = SCHEDULE_EXHAUSTED;
-	timer_arm(prober->due, usec);
-	if (verdict == SCHEDULE_MISSED) {
-		prober->fn(EVENT_MISSED, why, prober->userdata);
-	} else if (verdict == SCHEDULE_EXHAUSTED && !guessing) {
-		_cleanup_free_ char *reason = xasprintf("not ready after %lld probes: %s",
-							(long long)prober->schedule.failures, why);
-
-		prober->fn(EVENT_EXHAUSTED, reason, prober->userdata);
-	}
+	else
+		report_miss(prober, why, NULL);
 }
 
 static const char *port_name(const struct ready *ready)
@@ -260,8 +355,7 @@ static uint64_t first_probe(const struct prober *prober)
 		return READY_RUNNING_USEC;
 	if (prober->service->once)
 		return ready_deadline_usec(ready) + READY_ONCE_USEC;
-	return ready->http || ready->tcp || ready->exec || prober->image.n_ports ? 0
-										 : ready->running;
+	return has_probe(prober) ? 0 : ready->running;
 }
 
 static void on_image(const struct engine_answer *answer, void *userdata)
@@ -273,7 +367,7 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 	if (engine_ok(answer)) {
 		image_probe_read(answer->json, prober->service, &prober->ready, &prober->image);
 	} else if (answer->error < 0) {
-		timer_arm(prober->due, prober->ready.interval);
+		skipped(prober);
 		return;
 	} else if (prober->fact->state == INSTANCE_STARTING) {
 		why = xasprintf("cannot read the probe from its image: %s", answer->message);
@@ -336,12 +430,8 @@ static void on_due(void *userdata)
 		try_http(prober);
 	else if (prober->ready.tcp || prober->image.n_ports)
 		try_tcp(prober);
-	else {
-		/* The service has no probe, and its process has run for the required time. */
-		cancel_probe(prober);
-		prober->schedule.ready = true;
-		prober->fn(EVENT_PASSED, NULL, prober->userdata);
-	}
+	else /* the service has no probe, and its process has run for the required time */
+		passed(prober);
 }
 
 struct prober *prober_new(struct agentd *agentd, const struct service *service,
@@ -389,6 +479,13 @@ void prober_use_image(struct prober *prober, const struct instance *fact)
 	prober->fact = fact;
 	prober->needs_image = true;
 	timer_arm(prober->due, 0);
+}
+
+void prober_use_expected(struct prober *prober, struct port_checks *expected,
+			 struct probe_miss **miss)
+{
+	prober->expected = expected;
+	prober->miss = miss;
 }
 
 void prober_use_unhealthy(struct prober *prober)

@@ -3,12 +3,13 @@
 #include "agentd/instance/instance.h"
 
 /* Short initial delays detect a fast-starting service within tens of milliseconds; the delay
- * between probes then grows up to the service's interval. */
+ * between probes then grows up to UNREADY_USEC. */
 static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
 /* The last of these delays is kept for as long as a gateway holds a request, because the requests
  * of a stop-first update wait for the next probe. */
 #define EARLY_PERIOD_USEC (30 * 1000000ull)
+#define UNREADY_USEC (2 * 1000000ull)
 /* Delay before a ready instance is probed again after a failed probe, so that one lost packet does
  * not make the instance unready. */
 #define RECHECK_USEC 1000000ull
@@ -37,6 +38,14 @@ uint64_t schedule_passed(struct schedule *schedule, const struct ready *ready)
 	return ready->check_interval ?: ready->interval * 5;
 }
 
+/* The delay divides the interval, because one failure counts in each interval. */
+uint64_t schedule_unready_usec(const struct ready *ready)
+{
+	const uint64_t probes = (ready->interval + UNREADY_USEC - 1) / UNREADY_USEC;
+
+	return probes ? (ready->interval + probes - 1) / probes : 0;
+}
+
 static enum schedule_verdict missed_after_ready(struct schedule *schedule,
 						const struct ready *ready, uint64_t now,
 						uint64_t *ret_usec)
@@ -48,7 +57,7 @@ static enum schedule_verdict missed_after_ready(struct schedule *schedule,
 		*ret_usec = ready->check_interval ?: MIN2(RECHECK_USEC, ready->interval);
 		return SCHEDULE_WAIT;
 	}
-	*ret_usec = MIN2(ready->check_interval ?: ready->interval, ready->interval);
+	*ret_usec = MIN2(ready->check_interval ?: ready->interval, schedule_unready_usec(ready));
 	return SCHEDULE_MISSED;
 }
 
@@ -57,7 +66,7 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 {
 	if (schedule->ready)
 		return missed_after_ready(schedule, ready, now, ret_usec);
-	*ret_usec = ready->interval;
+	*ret_usec = schedule_unready_usec(ready);
 	if (schedule->tries < ARRAY_SIZE(early_usec))
 		*ret_usec = MIN2(early_usec[schedule->tries], ready->interval);
 	else if (now < schedule->begun + EARLY_PERIOD_USEC)

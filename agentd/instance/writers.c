@@ -1,4 +1,5 @@
-/* Writers: keeps a container from starting while another one can write to its exclusive volume. */
+/* Writers: keeps a container from starting while another one can write to its exclusive volume, or
+ * can use its address. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
 
@@ -15,9 +16,16 @@ static const char *contested(const struct control *a, const struct control *b)
 	return image_data_shared(a->agentd, a->fact->id, b->fact->id);
 }
 
+static bool share_address(const struct control *a, const struct control *b)
+{
+	return a != b && a->fact->address && streq(a->fact->address, b->fact->address) &&
+	       a->fact->slot == b->fact->slot && streq(a->fact->service, b->fact->service) &&
+	       streq(a->fact->ns, b->fact->ns);
+}
+
 bool writers_conflict(const struct control *a, const struct control *b)
 {
-	return conflicts_port(a->service, b->service) || contested(a, b);
+	return conflicts_port(a->service, b->service) || contested(a, b) || share_address(a, b);
 }
 
 static bool is_in_service(const struct control *control)
@@ -99,6 +107,8 @@ bool writers_admit(struct control *control)
 		const char *name = other->container ? contested(control, other) : NULL;
 		_cleanup_free_ char *what = name ? xasprintf("volume %s", name) : NULL;
 
+		if (!name && other->container && share_address(control, other) && !is_quiet(other))
+			return false;
 		if (!name)
 			continue;
 		/* A deploy may resume the old instance before it removes the candidate. */

@@ -78,6 +78,8 @@ void rollout_free(struct rollout *r)
 	plan_free(r->plan);
 	head_free(r->head);
 	head_free(r->base);
+	head_free(r->origin);
+	pairs_free(&r->hostnames);
 	head_free(r->pending_head);
 	open_deploy_free(r->orphan);
 	deploy_free(r->previous);

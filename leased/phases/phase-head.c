@@ -136,6 +136,24 @@ static uint64_t find_release(struct rollout *r, int64_t revision)
 	return release;
 }
 
+/* Returns the epoch of the first entry that names the release or a later one. That may be too late
+ * if the log has dropped entries, so the result is 0 if one of those has changed a volume. */
+static int64_t find_epoch(const struct rollout *r, int64_t release)
+{
+	for (size_t i = 0; i < r->read.n_entries; i++) {
+		_cleanup_(head_freep) struct head *head = entry_head(&r->read.entries[i], NULL);
+
+		if (!head || head->release < release)
+			continue;
+		for (size_t j = 0; j < head->n_earlier; j++)
+			if (head->earlier[j].release >= release &&
+			    volume_is_verb(head->earlier[j].verb))
+				return 0;
+		return volume_is_verb(head->verb) ? 0 : head->epoch;
+	}
+	return 0;
+}
+
 /* Reports the first unknown key that a stored manifest has kept. */
 static void check_keys(const struct manifest *manifest, struct failure *failure)
 {
@@ -203,6 +221,7 @@ enum phase_result phase_load_poll(struct rollout *r)
 	release = find_release(r, to);
 	if (!release)
 		return not_found(r, to);
+	r->release_epoch = find_epoch(r, (int64_t)release);
 	read_clear(&r->read);
 	r->read.state = RPC_WAITING;
 	r->ops->read_at(&r->read, STREAM_MANIFESTS, release);

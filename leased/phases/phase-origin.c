@@ -61,7 +61,6 @@ enum phase_result phase_origin_poll(struct rollout *r)
 {
 	_cleanup_free_ char *subject =
 		subject_make(SUBJECT_NAMESPACE, r->request->lineage->source, NULL);
-	_cleanup_(head_freep) struct head *head = NULL;
 	enum phase_result result;
 
 	if (r->read.state == RPC_IDLE) {
@@ -70,8 +69,9 @@ enum phase_result phase_origin_poll(struct rollout *r)
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE)
 		return result;
-	head = r->read.n_entries ? entry_head(&r->read.entries[0], NULL) : NULL;
-	return judge(r, head);
+	head_free(r->origin);
+	r->origin = r->read.n_entries ? entry_head(&r->read.entries[0], NULL) : NULL;
+	return judge(r, r->origin);
 }
 
 enum phase_result phase_recheck_start(struct rollout *r)

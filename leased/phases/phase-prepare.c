@@ -19,10 +19,16 @@ static const char *pin_of(const struct candidate *c)
 	return pairs_get(&c->rollout->pinned, c->service->name);
 }
 
+static int pull_of(const struct candidate *c)
+{
+	return strv_contains(c->rollout->request->pull, c->service->name) ? PULL_ALWAYS
+									  : c->service->pull;
+}
+
 static bool same_name(const struct candidate *a, const struct candidate *b)
 {
 	return needs_image(b) && streq(a->service->image, b->service->image) &&
-	       a->service->pull == b->service->pull && streq(pin_of(a), pin_of(b));
+	       pull_of(a) == pull_of(b) && streq(pin_of(a), pin_of(b));
 }
 
 static bool same_image(const struct candidate *a, const struct candidate *b)
@@ -137,7 +143,7 @@ static void add_committed(const struct rollout *r, const struct candidate *c,
 	if (prepare->digest)
 		return;
 	prepare->committed = (char *)(pin_of(c) ?: committed);
-	if (head && c->service->pull == PULL_ALWAYS && streq(prepare->committed, head->digest))
+	if (head && pull_of(c) == PULL_ALWAYS && streq(prepare->committed, head->digest))
 		prepare->reference = head->reference;
 }
 
@@ -149,7 +155,7 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 	bool by_id = pinned && source->digest;
 	struct agent_prepare prepare = {
 		.image = by_id ? (char *)pinned : c->service->image,
-		.pull = c->service->pull,
+		.pull = pull_of(c),
 		.digest = (char *)source->digest,
 		.reference = (char *)source->reference,
 		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
@@ -175,13 +181,60 @@ static void warn_unmounted(struct rollout *r, const struct candidate *c)
 		rollout_note(r, "warning: %s", text);
 }
 
-/* Keeps the old instance instead of replacing it if it is running and already uses the resolved
- * image. */
+/* Returns the old slot if its instance is running and already uses the resolved image, and nothing
+ * in `plan` requires a new one; otherwise NULL. */
+static const struct slot *unchanged_slot(const struct rollout *r, const struct plan *plan,
+					 const struct candidate *c)
+{
+	const struct slot *old =
+		r->base && c->slot->old ? head_instance(r->base, c->slot->old, NULL) : NULL;
+
+	if (c->action != SLOT_REPLACE || !old || !c->old_runs || old->restart_pending ||
+	    relocation_restarts(r->request->relocation, c->service->name) ||
+	    plan_replaces_with(plan, r->base, c->service) || moves_concern(r, c->service) ||
+	    !streq(old->hash, c->hash) || !streq(old->machine, c->slot->machine))
+		return NULL;
+	return old;
+}
+
+static void keep_old(struct rollout *r, struct candidate *c)
+{
+	c->action = SLOT_KEEP;
+	c->state = CANDIDATE_READY;
+	free(c->instance);
+	c->instance = xstrdup(c->slot->old);
+	rollout_slot(r, c, PROGRESS_READY, "the image has not changed, so the instance is kept");
+}
+
+/* The plan has assumed that every pull changes its service, and has replaced the dependents too.
+ * Returns whether one of those is kept. */
+static bool keep_dependents(struct rollout *r)
+{
+	_cleanup_free_ struct plan_slot *rows = xcalloc(r->n_candidates + 1, sizeof(*rows));
+	const struct plan actual = { .slots = rows, .n_slots = r->n_candidates };
+	bool any = false;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		rows[i] = *r->candidates[i]->slot;
+		rows[i].action = r->candidates[i]->action;
+	}
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		const struct slot *slot = unchanged_slot(r, &actual, c);
+		const struct instance *old = slot ? participants_instance(r, slot) : NULL;
+
+		if (old && old->state == INSTANCE_READY &&
+		    plan_replaces_with(r->plan, r->base, c->service)) {
+			keep_old(r, c);
+			any = true;
+		}
+	}
+	return any;
+}
+
 static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
 {
 	const char *digest = prepared->digest;
-	const struct slot *old =
-		r->base && c->slot->old ? head_instance(r->base, c->slot->old, NULL) : NULL;
 
 	c->prepared = true;
 	free(c->digest);
@@ -193,16 +246,8 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	warn_unmounted(r, c);
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
-	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||
-	    old->restart_pending || relocation_restarts(r->request->relocation, c->service->name) ||
-	    plan_replaces_with(r->plan, r->base, c->service) || moves_concern(r, c->service) ||
-	    !streq(old->hash, c->hash) || !streq(old->machine, c->slot->machine))
-		return;
-	c->action = SLOT_KEEP;
-	c->state = CANDIDATE_READY;
-	free(c->instance);
-	c->instance = xstrdup(c->slot->old);
-	rollout_slot(r, c, PROGRESS_READY, "the image has not changed, so the instance is kept");
+	if (!c->slot->digest && unchanged_slot(r, r->plan, c))
+		keep_old(r, c);
 }
 
 /* The plan could not check this, because no machine had the image. */
@@ -312,5 +357,7 @@ enum phase_result phase_prepare_poll(struct rollout *r)
 			return result;
 		all &= result == PHASE_DONE;
 	}
+	while (all && r->request->pull && keep_dependents(r))
+		continue;
 	return all ? PHASE_DONE : PHASE_WAIT;
 }

@@ -113,6 +113,7 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 
 	if (!instance)
 		return not_ready(r, c, NULL);
+	candidate_take_finish(r, c, instance);
 	if (crashes_take(r, c, answer) == PHASE_FAILED)
 		return PHASE_FAILED;
 	switch ((enum instance_state)instance->state) {

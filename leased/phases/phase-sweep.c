@@ -63,6 +63,7 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		.slot = listed ? listed->slot : -1,
 		.writes = listed ? strv_copy(listed->writes) : NULL,
 		.image_data = listed && listed->image_data.count,
+		.retiring = listed && listed->retiring,
 	};
 	for (size_t i = 0; listed && i < listed->image_data.count; i++)
 		rollout_note(r,
@@ -104,6 +105,16 @@ static void sort(struct rollout *r, const struct participant *p)
 			     instance->deploy ? instance->deploy : "(unknown)", p->machine);
 		removal_add(r->removal, p->machine, instance->id, UINT64_MAX, 0);
 	}
+}
+
+/* A change of volumes has no plan, so it does not wait in the `await` phase. */
+static void await_writer(struct rollout *r, const struct leftover *left)
+{
+	for (char **volume = left->writes; left->retiring && volume && *volume; volume++)
+		if (strv_contains(r->request->change->volumes, *volume)) {
+			removal_await(r->removal, left, *volume);
+			return;
+		}
 }
 
 enum phase_result phase_sweep_start(struct rollout *r)
@@ -159,6 +170,8 @@ enum phase_result phase_sweep_poll(struct rollout *r)
 		for (size_t i = 0; i < r->n_participants; i++)
 			sort(r, r->participants[i]);
 		add_unlisted(r);
+		for (size_t i = 0; change_commits(r) && i < r->n_leftovers; i++)
+			await_writer(r, &r->leftovers[i]);
 	}
 	result = removal_poll(r->removal, &failure);
 	if (result == PHASE_LOST)

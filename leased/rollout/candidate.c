@@ -5,6 +5,7 @@
  * restarted. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/hostname.h"
 #include "lib/model/mounts.h"
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
@@ -22,6 +23,8 @@ void candidate_free(struct candidate *c)
 	free(c->reference);
 	image_seen_free(c->seen);
 	free(c->hash);
+	port_checks_free(c->expected);
+	free(c->shown_miss);
 	free(c->address);
 	free(c);
 }
@@ -71,6 +74,16 @@ static void extend_deadline(struct service *service, struct ready *ret)
 	service->ready = ret;
 }
 
+/* Returns NULL if the engine chooses the name. The caller frees the result. */
+static char *choose_hostname(const struct rollout *r, const struct candidate *c,
+			     bool has_image_volume)
+{
+	if (c->service->hostname || c->service->host_network ||
+	    !(has_image_volume || hostname_is_needed(c->service)))
+		return NULL;
+	return hostnames_choose(&r->hostnames, c->service->name, c->slot->slot);
+}
+
 static void ask_start(struct rollout *r, struct candidate *c)
 {
 	_cleanup_(pairs_free) struct pairs generations = moves_generations(r, c->service);
@@ -82,6 +95,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	_cleanup_free_ struct sealed *secrets =
 		secrets_of(r, c->service, c->slot->machine, &n_secrets);
 	_cleanup_(strv_freep) char **unmounted = service_unmounted(c->service, c->seen);
+	_cleanup_free_ char *hostname = choose_hostname(r, c, unmounted != NULL);
 	struct service service = *c->service;
 	struct ready ready;
 	struct agent_start request = {
@@ -97,6 +111,10 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.digest = c->digest,
 		.unmounted = unmounted,
 		.new_paths = c->slot->new_paths,
+		.address_of = c->slot->keeps_address ? c->slot->old : NULL,
+		.hostname = hostname,
+		.expected = c->expected,
+		.may_fail = run_may_fail(r, c),
 	};
 
 	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))
@@ -148,10 +166,14 @@ static bool has_missed_deadline(const struct rollout *r, const struct candidate 
 static const char *hint_for(const struct rollout *r, const struct candidate *c,
 			    const struct instance *instance)
 {
+	const struct agent_instance *answer = c->rpc.answer;
+
 	if (!instance || instance->lost)
 		return NEXT_SERVICE;
 	if (instance->ended && instance->reason && str_starts(instance->reason, instance->ended))
 		return NEXT_CRASH;
+	if (answer->miss && answer->miss->expected && answers_may_be_waived(r))
+		return NEXT_PORT_CHECK;
 	if (instance->state == INSTANCE_FAILED && c->state != CANDIDATE_READY &&
 	    has_missed_deadline(r, c))
 		return NEXT_DEADLINE;
@@ -200,6 +222,18 @@ static enum phase_result follow_job(struct rollout *r, struct candidate *c,
 		instance->ended ? ": " : "", instance->ended ? instance->ended : "");
 }
 
+void candidate_take_finish(struct rollout *r, struct candidate *c, const struct instance *instance)
+{
+	c->finished = instance->finished;
+	if (!c->finished || instance->job || instance->exit_code <= 0 || c->failed)
+		return;
+	c->failed = true;
+	rollout_note(r,
+		     "warning: service %s exited with %lld; continuing, because it has succeeded "
+		     "on this data before; see `ployzctl logs %s/%s`",
+		     c->service->name, (long long)instance->exit_code, r->ns, c->service->name);
+}
+
 static enum phase_result take_start(struct rollout *r, struct candidate *c)
 {
 	const struct agent_instance *answer = c->rpc.answer;
@@ -210,7 +244,7 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		return ended(r, c, NULL);
 	if (!c->ran)
 		c->ran_usec = r->now_usec;
-	c->finished = instance->finished;
+	candidate_take_finish(r, c, instance);
 	c->ran |= instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
 		  instance->state == INSTANCE_UNREADY || instance->ended;
 	if (crashes_take(r, c, answer) == PHASE_FAILED)
@@ -239,6 +273,8 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		break;
 	}
 	c->state = CANDIDATE_STARTING;
+	if (answers_take_miss(r, c, answer->miss) == PHASE_FAILED)
+		return PHASE_FAILED;
 	overdue = r->now_usec - c->start_usec > start_limit_usec(c, instance);
 	if (overdue && instance->state == INSTANCE_UNREADY && instance->reason)
 		return ended(r, c, instance);
@@ -341,6 +377,7 @@ static void begin_draining(struct rollout *r, struct candidate *c, int64_t facts
 	};
 
 	c->draining = draining_new(r, instances, &wanted, rollout_grace(r, c->slot->service));
+	draining_limit(c->draining, c->slot->service);
 }
 
 static enum phase_result poll_drain(struct rollout *r, struct candidate *c)
@@ -411,7 +448,7 @@ enum phase_result candidates_stop_quiet(struct rollout *r, bool moved)
 		struct candidate *c = r->candidates[i];
 		enum phase_result result;
 
-		if (!c->quiet || !(moved ? moves_concern(r, c->service) : c->late))
+		if (!(c->quiet || c->slow) || !(moved ? moves_concern(r, c->service) : c->late))
 			continue;
 		c->awaited = true;
 		result = candidate_stop_old(r, c);

@@ -53,6 +53,8 @@ struct cleaning_target *cleaning_targets(const struct rollout *r, size_t *ret_co
 	for (size_t i = 0; i < r->n_leftovers; i++) {
 		uint64_t grace = rollout_grace(r, r->leftovers[i].service);
 
+		if (r->leftovers[i].retiring && removal_may_leave(r))
+			continue;
 		*array_add(targets, n) = (struct cleaning_target){
 			r->leftovers[i].machine,
 			r->leftovers[i].instance,

@@ -30,8 +30,13 @@ static uint64_t outage_usec(const struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (c->old_stopped && c->old_runs && !c->old_finished && !(paused && c->quiet))
+		if (!c->old_stopped || !c->old_runs || c->old_finished || (paused && c->quiet))
+			continue;
+		/* The other services have not paused while a slow one was stopping. */
+		if (!c->slow)
 			longest = MAX2(longest, r->now_usec - c->drained_usec);
+		else if (c->started)
+			longest = MAX2(longest, r->now_usec - c->start_usec);
 	}
 	return longest;
 }
@@ -67,13 +72,19 @@ static bool may_be_waiting(const struct rollout *r, const struct candidate *c)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *other = r->candidates[i];
 
-		if (is_other_unready(c, other) && other->started && !other->crashes.last_usec)
+		if (is_other_unready(c, other) && other->started && !other->crashes.last_usec &&
+		    !other->error_page)
 			return true;
 	}
 	for (size_t i = 0; i < r->n_runs; i++)
 		if (r->runs[i]->state == RUN_STARTED)
 			return true;
 	return r->now_usec - c->start_usec < READY_ONCE_USEC && ordering_find_job(r, c);
+}
+
+bool crashes_are_excused(const struct rollout *r, const struct candidate *c)
+{
+	return has_start_period(c) || lacks_dependency(r, c) || may_be_waiting(r, c);
 }
 
 static void print_output(struct rollout *r, struct candidate *c, char *const *lines)
@@ -138,6 +149,12 @@ static bool is_given_up(const struct rollout *r, const struct candidate *c)
 		    c->late && ordering_is_paused(r) && expected >= SECOND_ATTEMPT_USEC)
 			return true;
 	}
+	/* While the old instance serves, the operator waits in place of the requests. */
+	if (!outage && c->old_runs && !c->old_finished && !has_start_period(c) &&
+	    !crashes->after_ready && crashes->unexplained >= PAUSED_EXITS &&
+	    r->now_usec - MAX2(c->start_usec, crashes->explained_usec) + expected >=
+		    PAUSE_BUDGET_USEC)
+		return true;
 	/* agentd enforces the deadline of an instance that has never been ready. */
 	if (!crashes->after_ready || crashes->unexplained < INSTANCE_LOOP_EXITS)
 		return false;
@@ -183,6 +200,8 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 		crashes->own = lacks_dependency(r, c) ? 0 : crashes->own + exits;
 		crashes->unexplained =
 			!crashes->own || may_be_waiting(r, c) ? 0 : crashes->unexplained + exits;
+		if (!crashes->unexplained)
+			crashes->explained_usec = r->now_usec;
 		if (is_given_up(r, c))
 			return fail(r, c, answer);
 	}

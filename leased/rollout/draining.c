@@ -5,6 +5,11 @@
 /* Maximum wait per request: a gateway rejects very long waits, and loses the request if it
  * restarts. */
 #define ASK_USEC (30 * 1000000ull)
+/* A gateway holds a request for 30 s, in which the new instance must also start. Without HTTP, it
+ * cannot tell a request from an idle connection. */
+#define HELD_HTTP_USEC (20 * 1000000ull)
+#define HELD_TCP_USEC (10 * 1000000ull)
+#define HELD_STREAMS_MS 2000
 
 struct drained_gateway {
 	char *machine;
@@ -17,6 +22,7 @@ struct draining {
 	/* A gateway that has applied this watermark opens no new connections to the instances. */
 	struct watermark wanted;
 	uint64_t until_usec;
+	int64_t streams_ms; /* as in struct drained_request */
 	struct drained_gateway *gateways;
 	size_t n_gateways;
 };
@@ -41,6 +47,22 @@ struct draining *draining_new(struct rollout *r, char *const *instances,
 	return draining;
 }
 
+void draining_limit(struct draining *draining, const char *service)
+{
+	const struct rollout *r = draining->rollout;
+	uint64_t limit_usec = HELD_HTTP_USEC;
+
+	for (size_t i = 0; r->base && i < r->base->n_routes; i++) {
+		const struct head_route *route = &r->base->routes[i];
+
+		if (streq(route->service, service) &&
+		    (!route->host || route->options.tls.mode == TLS_PASSTHROUGH))
+			limit_usec = HELD_TCP_USEC;
+	}
+	draining->until_usec = MIN2(draining->until_usec, r->now_usec + limit_usec);
+	draining->streams_ms = HELD_STREAMS_MS;
+}
+
 void draining_free(struct draining *draining)
 {
 	if (!draining)
@@ -63,6 +85,7 @@ static void ask(struct draining *draining, struct drained_gateway *gateway)
 		.instances = draining->instances,
 		.wanted = draining->wanted,
 		.wait_ms = (int64_t)(wait / 1000),
+		.streams_ms = draining->streams_ms,
 	};
 
 	rpc_ask(r, &gateway->rpc, SUBJECT_ROUTED_DRAINED, gateway->machine, &request,
@@ -73,6 +96,10 @@ static void take(struct draining *draining, struct drained_gateway *gateway)
 {
 	const struct drained *drained = gateway->rpc.answer;
 
+	if (drained->only_streams) {
+		gateway->done = true;
+		return;
+	}
 	if (drained->connections > 0 && draining->rollout->now_usec < draining->until_usec)
 		return;
 	gateway->done = true;

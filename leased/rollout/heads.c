@@ -2,6 +2,7 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/model/descent.h"
+#include "lib/model/hostname.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
 
@@ -148,8 +149,12 @@ static void add_service(const struct rollout *rollout, struct head *head,
 	for (size_t i = 0; i < rollout->n_candidates; i++) {
 		const struct candidate *c = rollout->candidates[i];
 
-		if (c->service && c->action != SLOT_REMOVE && streq(c->service->name, wanted->name))
-			add_slot(rollout, service, c);
+		if (!c->service || c->action == SLOT_REMOVE ||
+		    !streq(c->service->name, wanted->name))
+			continue;
+		add_slot(rollout, service, c);
+		service->may_fail |=
+			c->failed || (c->action == SLOT_KEEP && before && before->may_fail);
 	}
 	if (!service->digest)
 		service->digest = xstrdup(head_idle_digest(rollout, wanted->name));
@@ -182,7 +187,8 @@ bool head_needs_names(const struct rollout *rollout)
 {
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
 		if (strv_count(rollout->manifest->services[i].aliases) ||
-		    strv_count(rollout->manifest->services[i].replace_with))
+		    strv_count(rollout->manifest->services[i].replace_with) ||
+		    strv_count(rollout->manifest->services[i].follow_addresses))
 			return rollout->plan->changes;
 	return false;
 }
@@ -197,7 +203,7 @@ static void add_open_service(const struct rollout *rollout, struct open_deploy *
 	service->aliases = strv_copy(wanted->aliases);
 	service->stop_grace = wanted->stop_grace;
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
-		named |= strv_contains(rollout->manifest->services[i].replace_with, wanted->name);
+		named |= service_follows(&rollout->manifest->services[i], wanted->name);
 	service->followed = named;
 	for (size_t i = 0; named && i < rollout->n_candidates; i++)
 		if (rollout->candidates[i]->service == wanted &&
@@ -367,6 +373,16 @@ static bool needs_branches(const struct head *head)
 	return head->lineage;
 }
 
+static void add_hostnames(const struct rollout *rollout, struct head *head)
+{
+	for (size_t i = 0; i < rollout->hostnames.count; i++) {
+		const struct pair *entry = &rollout->hostnames.items[i];
+
+		if (hostname_is_valid(entry->value) && !hostnames_is_default(entry))
+			pairs_add(&head->hostnames, entry->key, entry->value);
+	}
+}
+
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce)
 {
 	const struct deploy_request *request = rollout->request;
@@ -395,6 +411,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 		add_service(rollout, head, &rollout->manifest->services[i]);
 	head_take_routes(head, rollout->manifest);
 	add_volumes(rollout, head);
+	add_hostnames(rollout, head);
 	head->lineage = lineage_next(rollout, now);
 	add_origin(rollout, head);
 	add_restoration(rollout, head);

@@ -142,6 +142,26 @@ static void find_late(struct rollout *r)
 	}
 }
 
+/* A worker may have a port for its metrics, or a scheduler that depends on it. */
+static void find_slow(struct rollout *r)
+{
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+
+	for (size_t i = 0; r->manifest && i < r->manifest->n_services; i++) {
+		const struct service *service = &r->manifest->services[i];
+
+		if (answers_is_site(service) && !map_put(&needed, service->name, service->name))
+			ordering_find_needed(r, service, &needed);
+	}
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		c->slow = ordering_pauses(c) && !map_get(&needed, c->service->name) &&
+			  rollout_grace(r, c->service->name) > DEFAULT_GRACE_USEC &&
+			  (needed.count || !c->service->n_routes);
+	}
+}
+
 void ordering_prepare(struct rollout *r)
 {
 	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
@@ -158,6 +178,7 @@ void ordering_prepare(struct rollout *r)
 	for (size_t i = 0; i < r->n_runs; i++)
 		find_waiters(r, r->runs[i]);
 	find_late(r);
+	find_slow(r);
 }
 
 static bool has_run(const struct rollout *r, const struct candidate *c, uint64_t usec)

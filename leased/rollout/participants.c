@@ -117,3 +117,14 @@ bool participants_has_only_committed(const struct rollout *r, const struct parti
 			return false;
 	return listed != NULL;
 }
+
+const struct instance *participants_instance(const struct rollout *r, const struct slot *slot)
+{
+	const struct participant *p = rollout_participant(r, slot->machine);
+	const struct agent_listed *listed = p ? p->list.answer : NULL;
+
+	for (size_t i = 0; listed && i < listed->n_instances; i++)
+		if (streq(listed->instances[i].id, slot->instance))
+			return &listed->instances[i];
+	return NULL;
+}

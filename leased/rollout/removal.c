@@ -2,6 +2,10 @@
  * agentd.remove until the instance is gone. */
 #include "leased/rollout/rollout.h"
 
+/* Most workers are idle, and stop at once. */
+#define RETIRE_USEC (5 * 1000000ULL)
+#define STOP_GRACE_MAX_USEC (86400 * 1000000ULL)
+
 struct removed {
 	char *machine, *instance;
 	uint64_t grace_usec; /* stop grace period; UINT64_MAX: use the service's stop_grace */
@@ -9,6 +13,8 @@ struct removed {
 	const struct service *service; /* in the new manifest, or NULL */
 	struct rpc rpc;
 	bool drained, gone, repoll;
+	bool may_retire;     /* agentd may complete its removal */
+	uint64_t asked_usec; /* when that removal was first requested; 0: never */
 	struct failure last; /* why the last attempt failed */
 };
 struct removal {
@@ -41,12 +47,42 @@ void removal_add(struct removal *removal, const char *machine, const char *insta
 	item->drained = drain_usec == 0;
 }
 
+/* A drain and the removal of a namespace report that nothing runs any more. */
+bool removal_may_leave(const struct rollout *r)
+{
+	return !(r->request->relocation && r->request->relocation->from &&
+		 !r->request->relocation->heal) &&
+	       !(r->manifest && !r->manifest->n_services);
+}
+
+static bool had_route(const struct head *base, const char *service)
+{
+	for (size_t i = 0; base && i < base->n_routes; i++)
+		if (streq(base->routes[i].service, service))
+			return true;
+	return false;
+}
+
 void removal_order(struct removal *removal, const char *service)
 {
-	const struct manifest *manifest = removal->rollout->manifest;
+	const struct rollout *r = removal->rollout;
+	struct removed *item = &removal->items[removal->n_items - 1];
 
-	if (manifest && service)
-		removal->items[removal->n_items - 1].service = manifest_service(manifest, service);
+	if (r->manifest && service)
+		item->service = manifest_service(r->manifest, service);
+	item->may_retire = item->grace_usec > DEFAULT_GRACE_USEC && removal_may_leave(r);
+	/* All instances drain together, and a worker's grace is not for the connections of others.
+	 */
+	if (!had_route(r->base, service))
+		item->drain_usec = MIN2(item->drain_usec, DEFAULT_GRACE_USEC);
+}
+
+void removal_await(struct removal *removal, const struct leftover *left, const char *volume)
+{
+	rollout_note(removal->rollout,
+		     "waiting for %s, which is finishing its work on machine %s and uses volume %s",
+		     left->instance, left->machine, volume);
+	removal_add(removal, left->machine, left->instance, UINT64_MAX, 0);
 }
 
 /* Collects the services whose addresses a remaining instance uses. */
@@ -56,8 +92,9 @@ static void find_used(const struct removal *removal, struct map *used)
 		const struct service *service =
 			removal->items[i].gone ? NULL : removal->items[i].service;
 
-		for (char **name = service ? service->replace_with : NULL; name && *name; name++)
-			map_put(used, *name, *name);
+		for (char **name = service ? service->depends_on : NULL; name && *name; name++)
+			if (service_follows(service, *name))
+				map_put(used, *name, *name);
 	}
 }
 
@@ -111,10 +148,13 @@ static void ask(struct removal *removal, struct removed *item)
 			item->grace_usec == UINT64_MAX ? -1 : (int64_t)(item->grace_usec / 1000),
 		.after_run = !r->manifest || !r->plan ||
 			     strv_contains(r->plan->finishing, item->instance),
+		.retire = item->may_retire,
 	};
 
 	rollout_command(r, &ref.command);
 	item->repoll = false;
+	if (!item->asked_usec)
+		item->asked_usec = r->now_usec;
 	rpc_ask(r, &item->rpc, SUBJECT_AGENT_REMOVE, item->machine, &ref, AGENT_USEC);
 }
 
@@ -128,6 +168,23 @@ static void take(struct removed *item)
 	}
 	failure_set(&item->last, FAILURE_CLEANUP_PENDING, NULL, "it is still %s",
 		    instance_state_names[answer->instance->state]);
+}
+
+/* Returns whether the instance is left to agentd. Otherwise the wait lasts while agentd reports it,
+ * because the head may no longer have the grace with which it stops. */
+static bool take_retiring(struct removal *removal, const struct removed *item)
+{
+	struct rollout *r = removal->rollout;
+	_cleanup_free_ char *grace = NULL;
+
+	if (!item->may_retire && r->now_usec - item->asked_usec < STOP_GRACE_MAX_USEC)
+		removal->until_usec = MAX2(removal->until_usec, r->now_usec + REMOVE_EXTRA_USEC);
+	if (!item->may_retire || r->now_usec - item->asked_usec < RETIRE_USEC)
+		return false;
+	grace = duration_human(item->grace_usec);
+	rollout_note(r, "%s finishes its work on machine %s, for at most %s, and is then removed",
+		     item->instance, item->machine, grace);
+	return true;
 }
 
 static enum phase_result poll_item(struct removal *removal, struct removed *item,
@@ -150,6 +207,9 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 		failure_copy(&item->last, &item->rpc.failure);
 	if (item->gone && r->phase != PHASE_ABORT)
 		pairs_add(&r->swept, item->instance, item->machine);
+	if (item->gone)
+		return PHASE_DONE;
+	item->gone = answer && answer->instance->retiring && take_retiring(removal, item);
 	if (item->gone)
 		return PHASE_DONE;
 	if (item->last.code == FAILURE_FENCED)

@@ -71,8 +71,8 @@ struct watermark rollout_watermark(const struct rollout *rollout);
 bool rollout_is_stopped(struct rollout *rollout, const char *point);
 
 /* --- ordering.c */
-/* Sets `quiet` and `late` of the candidates, and the `waiters` of the runs. Call it once the
- * actions are final. */
+/* Sets `quiet`, `slow` and `late` of the candidates, and the `waiters` of the runs. Call it once
+ * the actions are final. */
 void ordering_prepare(struct rollout *rollout);
 /* Whether the replacement takes a service away from its clients until the commit. */
 bool ordering_pauses(const struct candidate *candidate);
@@ -101,6 +101,25 @@ enum phase_result crashes_take(struct rollout *rollout, struct candidate *candid
 			       const struct agent_instance *answer);
 /* Whether the candidate has to run for longer, although it may be ready. */
 bool crashes_observe(const struct rollout *rollout, const struct candidate *candidate);
+/* Whether a failure of the candidate may be due to another service, or to a start that it has
+ * declared to be slow. */
+bool crashes_are_excused(const struct rollout *r, const struct candidate *c);
+
+/* --- answers.c (pure) */
+#define NEXT_PORT_CHECK \
+	"if that is intended, as for a maintenance page, repeat the command with --no-port-check"
+/* Whether the command has the option --no-port-check. */
+bool answers_may_be_waived(const struct rollout *r);
+/* Whether a route of the service is known to carry HTTP. */
+bool answers_is_site(const struct service *service);
+/* Returns the tests of the candidate's ports, or NULL. The caller owns them. */
+struct port_checks *answers_list(const struct rollout *r, const struct candidate *c);
+/* Returns the port of the old instance that corresponds to this one of the candidate. */
+int64_t answers_old_port(const struct rollout *r, const struct candidate *c, int64_t port);
+/* Reports why a starting candidate is not ready. Returns PHASE_FAILED if it is given up, and
+ * otherwise PHASE_WAIT. `miss` may be NULL. */
+enum phase_result answers_take_miss(struct rollout *r, struct candidate *c,
+				    const struct probe_miss *miss);
 
 /* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,
@@ -233,6 +252,8 @@ enum phase_result participants_renew(struct rollout *rollout);
 /* Whether every needed lock has been acknowledged recently enough to still be valid. If not,
  * *ret_machine names a machine whose lock may have expired. */
 bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
+/* Returns an instance (borrowed) as its machine has listed it in PHASE_LIST, or NULL. */
+const struct instance *participants_instance(const struct rollout *r, const struct slot *slot);
 /* Whether the machine has sent its list, and the committed state names all instances in it. */
 bool participants_has_only_committed(const struct rollout *r, const struct participant *p);
 
@@ -241,9 +262,11 @@ void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
 /* Drains and stops the old instance, if there is one, without starting the candidate. */
 enum phase_result candidate_stop_old(struct rollout *rollout, struct candidate *candidate);
-/* Stops the old instances of the quiet candidates; with `moved`, only those that a move concerns,
- * and otherwise only the late ones. */
+/* Stops the old instances of the quiet and the slow candidates; with `moved`, only those that a
+ * move concerns, and otherwise only the late ones. */
 enum phase_result candidates_stop_quiet(struct rollout *rollout, bool moved);
+/* Notes whether the new instance has finished, and warns of an accepted failure. */
+void candidate_take_finish(struct rollout *r, struct candidate *c, const struct instance *instance);
 /* Whether the old instance is stopped before the candidate starts. */
 bool candidate_stops_first(const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
@@ -257,6 +280,8 @@ uint64_t candidate_ready_usec(const struct candidate *candidate);
 void run_free(struct run *run);
 enum phase_result run_poll(struct rollout *rollout, struct run *run);
 struct run *run_of(const struct rollout *rollout, const char *service);
+/* Whether the rollout accepts the failure of a service that runs once. */
+bool run_may_fail(const struct rollout *r, const struct candidate *c);
 /* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;
  * its items are borrowed. *ret_new receives the names of the volumes that may be created on
  * `machine`; the caller frees that list too. */
@@ -310,6 +335,8 @@ void confirmation_free(struct confirmation *confirmation);
 struct draining;
 struct draining *draining_new(struct rollout *rollout, char *const *instances,
 			      const struct watermark *wanted, uint64_t grace_usec);
+/* Shortens the wait, because the gateways hold the requests for this committed service. */
+void draining_limit(struct draining *draining, const char *service);
 /* Returns PHASE_WAIT or PHASE_DONE; draining never fails. */
 enum phase_result draining_poll(struct draining *draining);
 void draining_free(struct draining *draining);
@@ -342,9 +369,13 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret);
 void removal_on_progress(struct removal *removal, const char *instance);
 /* Adds the instances that have not been removed to the record's `left` list. */
 void removal_left(const struct removal *removal, struct deploy *record);
-/* Names the service of the instance that was added last. It is then stopped after the instances
- * that have that service in `replace_with`, which use its address to their end. */
+/* Names the service of the replaced instance that was added last. It is then stopped after the
+ * instances that follow that service, and a long stop may be left to agentd. */
 void removal_order(struct removal *removal, const char *service);
+/* Waits for an instance that was left to agentd and uses this volume, and reports that. */
+void removal_await(struct removal *removal, const struct leftover *left, const char *volume);
+/* Whether the rollout may end while a replaced instance is still stopping. */
+bool removal_may_leave(const struct rollout *r);
 void removal_free(struct removal *removal);
 
 /* --- claiming.c: reads all claims, writes the missing ones, and verifies them */

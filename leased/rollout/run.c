@@ -2,6 +2,7 @@
  * are ready and before its candidates start. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/descent.h"
 #include "lib/model/refit.h"
 
 #define SHORT_RUN_USEC (10 * 1000000ULL)
@@ -84,6 +85,38 @@ static bool is_needed(const struct rollout *r, const struct service *service)
 	return false;
 }
 
+/* Whether this is a rollback on the data on which that revision's commands have succeeded. A tool
+ * for migrations may refuse the later schema, although the revision works with it. */
+static bool has_succeeded_before(const struct rollout *r)
+{
+	if (!streq(r->request->verb, "rollback") || plan_fresh_volume(r->plan))
+		return false;
+	for (size_t i = 0; i < r->plan->n_volumes; i++) {
+		const struct plan_volume *volume = &r->plan->volumes[i];
+		const struct head_volume *record =
+			head_volume(r->base, volume->name, volume->from ?: volume->machine);
+
+		if (refit_starts_empty(volume) ||
+		    (record && record->mode != VOLUME_SHARED &&
+		     descent_of_epoch(record, MAX2(r->release_epoch, (int64_t)1)) ==
+			     DESCENT_EARLIER))
+			return false;
+	}
+	return true;
+}
+
+/* After such a rollback, the service fails again whenever it is moved, restarted or branched. */
+bool run_may_fail(const struct rollout *r, const struct candidate *c)
+{
+	const struct head *head = r->origin ?: r->base;
+	const struct head_service *before = head ? head_service(head, c->service->name) : NULL;
+
+	if (rollout_redeploys(r) || r->origin)
+		return before && before->may_fail && !plan_fresh_volume(r->plan);
+	return (c->service->once || (c->service->may_finish && c->old_finished)) &&
+	       has_succeeded_before(r);
+}
+
 static enum phase_result take(struct rollout *r, struct run *run)
 {
 	const struct agent_ran *ran = run->rpc.answer;
@@ -95,6 +128,14 @@ static enum phase_result take(struct rollout *r, struct run *run)
 		run->result = run->exited ? EFFECT_FAILED : EFFECT_POSSIBLE;
 	else
 		run->result = ran->state == RAN_DONE ? EFFECT_DONE : EFFECT_UNFINISHED;
+	if (ran->state == RAN_FAILED && run->exited && has_succeeded_before(r)) {
+		rollout_note(r,
+			     "warning: pre_deploy of service %s exited with %lld; the rollback "
+			     "continues, because the command has succeeded on this data before",
+			     service, (long long)ran->exit_code);
+		run->state = RUN_DONE;
+		return PHASE_DONE;
+	}
 	if (ran->state == RAN_FAILED)
 		return rollout_fail_reason(
 			r, "correct the command or the image, then " NEXT_DEPLOY,

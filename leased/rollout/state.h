@@ -147,8 +147,11 @@ enum phase {
 	PHASE_MEASURE,	/* check that the volumes can be moved */
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
+	PHASE_NAMES,	/* find the host names of the slots with data */
 	PHASE_VOLUMES,	/* record the machines of the new volumes */
 	PHASE_PROVIDE,	/* create the volumes that have the driver btrfs */
+	PHASE_AWAIT,	/* wait for the replaced instances that use a volume which moves */
+	PHASE_BASELINE, /* find the ports on which the old instances answer */
 	PHASE_COPY,	/* send the volumes while their services run */
 	PHASE_FREEZE,	/* pause the writers of the volumes that are captured */
 	PHASE_CAPTURE,	/* complete the copies of a branch, a snapshot or a restore */
@@ -200,12 +203,13 @@ enum candidate_state {
 struct crashes {
 	int64_t restarts, recent_exits; /* as agentd has last reported them */
 	int64_t total;
-	int64_t own;	      /* those since one of its dependencies was last missing */
-	int64_t unexplained;  /* those since it could last have waited for another service */
-	uint64_t last_usec;   /* when the last one was seen; 0: never */
-	uint64_t period_usec; /* the time from the previous one, or from the start */
-	bool after_ready;     /* its readiness does not show that it works */
-	bool printed;	      /* the output of a replica of its service has been sent */
+	int64_t own;		 /* those since one of its dependencies was last missing */
+	int64_t unexplained;	 /* those since it could last have waited for another service */
+	uint64_t last_usec;	 /* when the last one was seen; 0: never */
+	uint64_t period_usec;	 /* the time from the previous one, or from the start */
+	bool after_ready;	 /* its readiness does not show that it works */
+	bool printed;		 /* the output of a replica of its service has been sent */
+	uint64_t explained_usec; /* when `unexplained` was last reset; 0: never */
 };
 struct candidate {
 	struct rollout *rollout;
@@ -242,6 +246,13 @@ struct candidate {
 	bool late;		     /* it cannot be ready before a pause has begun */
 	uint64_t drained_usec;	     /* when `old_stopped` was set */
 	struct crashes crashes;
+	bool slow;		      /* it may take long to stop, and no site needs it */
+	struct port_checks *expected; /* as in struct agent_start */
+	bool failed;	     /* it has finished with a failure, which the rollout accepts */
+	char *shown_miss;    /* the last failure of its probe that was reported, or NULL */
+	uint64_t shown_usec; /* when that was */
+	uint64_t error_usec; /* since when its page has had status 500; 0: it has not */
+	bool error_page;     /* it has that status now, even if that is excused */
 };
 /* State of a service's pre_deploy command. */
 enum run_state { RUN_WAITING, RUN_STARTED, RUN_DONE };
@@ -278,6 +289,7 @@ struct leftover {
 	int64_t slot;
 	char **writes;	 /* as in struct instance */
 	bool image_data; /* it has written to a VOLUME of its image */
+	bool retiring;	 /* as in struct instance */
 };
 
 /* --- the rollout */
@@ -300,6 +312,7 @@ struct rollout {
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
 	char *release_branch;	   /* of the revision to roll back to, as from head_branch() */
+	int64_t release_epoch;	   /* rollback: of the deploy that has stored the release */
 	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
 	struct deploy *record; /* the current status record */
@@ -326,6 +339,8 @@ struct rollout {
 	uint64_t opened;   /* sequence of our opening entry; 0: not opened */
 	struct open_deploy *orphan; /* the open deploy that our opening entry superseded, or NULL */
 	struct deploy *previous;    /* record of the deploy that committed `base`, or NULL */
+	struct head *origin;	    /* the head of a branch's source, or NULL */
+	struct pairs hostnames;	    /* from PHASE_NAMES; see lib/model/hostname.h */
 	struct head *pending_head;  /* the head that is being appended */
 
 	struct rpc planning;
@@ -364,6 +379,7 @@ struct rollout {
 	struct pairs swept;	/* removed instances of earlier deploys: instance → machine */
 	char *adopted_contents; /* digest of the bytes that an adoption has copied, or NULL */
 	size_t next_volume;	/* index of the volume that the current phase is at */
+	size_t next_candidate;	/* likewise */
 	size_t next_spare, next_target; /* indexes of the copy that PHASE_SUPPLY is at */
 	struct claiming *claiming;
 	struct failover *failover;

@@ -114,6 +114,29 @@ static const struct codec_field image_offered_fields[] = {
 };
 const struct codec_schema image_offered_schema = SCHEMA(image_offered);
 
+static const struct codec_field port_check_fields[] = {
+	FIELD(struct port_check, instance, CODEC_STRING),
+	FIELD(struct port_check, port, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, .max = 65535),
+	FIELD(struct port_check, host, CODEC_STRING, .max = 255,
+	      .note = "Host of a request for /; absent: only a connection is opened"),
+	FIELD(struct port_check, open, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the port has accepted the connection"),
+	FIELD(struct port_check, status, CODEC_INT, .flags = CODEC_OMIT, .note = "of the response"),
+	FIELD_END,
+};
+const struct codec_schema port_check_schema = SCHEMA(port_check);
+
+static const struct codec_field port_checks_fields[] = {
+	FIELD_LIST(struct port_checks, items, count, CODEC_LIST, &port_check_schema),
+	FIELD_END,
+};
+const struct codec_schema port_checks_schema = SCHEMA(port_checks);
+
+bool port_check_has_page(const struct port_check *check)
+{
+	return check->status > 0 && check->status < 500;
+}
+
 static const struct codec_field agent_start_fields[] = {
 	COMMAND_FIELDS(struct agent_start),
 	FIELD(struct agent_start, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -134,6 +157,14 @@ static const struct codec_field agent_start_fields[] = {
 	      .note = "host paths to create if they are absent"),
 	FIELD(struct agent_start, uptime, CODEC_DURATION, .flags = CODEC_OMIT,
 	      .note = "a shorter uptime for the default probe"),
+	FIELD(struct agent_start, address_of, CODEC_STRING,
+	      .note = "stopped instance of the slot whose address it gets"),
+	FIELD(struct agent_start, hostname, CODEC_STRING,
+	      .note = "12 hex digits; applies unless the service has one"),
+	FIELD(struct agent_start, expected, CODEC_POINTER, .schema = &port_checks_schema,
+	      .note = "it is not ready before it passes these tests"),
+	FIELD(struct agent_start, may_fail, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "any exit code finishes it"),
 	FIELD_END,
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);
@@ -146,6 +177,15 @@ static const struct codec_field excerpt_fields[] = {
 };
 const struct codec_schema excerpt_schema = SCHEMA(excerpt);
 
+static const struct codec_field probe_miss_fields[] = {
+	FIELD(struct probe_miss, text, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct probe_miss, expected, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the test is one of `expected` in the start request"),
+	FIELD(struct probe_miss, status, CODEC_INT, .flags = CODEC_OMIT, .note = "of its response"),
+	FIELD_END,
+};
+const struct codec_schema probe_miss_schema = SCHEMA(probe_miss);
+
 static const struct codec_field agent_instance_fields[] = {
 	FIELD(struct agent_instance, instance, CODEC_POINTER, .schema = &instance_schema,
 	      .note = "absent: there is no such container"),
@@ -155,6 +195,8 @@ static const struct codec_field agent_instance_fields[] = {
 	      .note = "agentd removes the instance when its run has ended"),
 	FIELD(struct agent_instance, crash, CODEC_POINTER, .schema = &excerpt_schema,
 	      .note = "the output at the last exit during the instance's own deploy"),
+	FIELD(struct agent_instance, miss, CODEC_POINTER, .schema = &probe_miss_schema,
+	      .note = "why the last probe of a new instance has failed"),
 	FIELD_END,
 };
 const struct codec_schema agent_instance_schema = SCHEMA(agent_instance);
@@ -166,6 +208,8 @@ static const struct codec_field agent_ref_fields[] = {
 	      .note = "time between SIGTERM and SIGKILL; -1: the service's stop_grace"),
 	FIELD(struct agent_ref, after_run, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "for remove: a job finishes its run first"),
+	FIELD(struct agent_ref, retire, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "for remove: agentd completes the removal without the deploy"),
 	FIELD_END,
 };
 const struct codec_schema agent_ref_schema = SCHEMA(agent_ref);
@@ -224,13 +268,17 @@ const struct codec_schema agent_command_schema = SCHEMA(agent_command);
 
 static const struct codec_field agent_probe_fields[] = {
 	COMMAND_FIELDS(struct agent_probe),
-	FIELD(struct agent_probe, instances, CODEC_STRV, .flags = CODEC_REQUIRED),
+	FIELD(struct agent_probe, instances, CODEC_STRV),
+	FIELD(struct agent_probe, ports, CODEC_POINTER, .schema = &port_checks_schema,
+	      .note = "tests to make"),
 	FIELD_END,
 };
 const struct codec_schema agent_probe_schema = SCHEMA(agent_probe);
 
 static const struct codec_field agent_probed_fields[] = {
 	FIELD_LIST(struct agent_probed, instances, n_instances, CODEC_LIST, &agent_instance_schema),
+	FIELD(struct agent_probed, ports, CODEC_POINTER, .schema = &port_checks_schema,
+	      .note = "the tests of the request, with their results"),
 	FIELD_END,
 };
 const struct codec_schema agent_probed_schema = SCHEMA(agent_probed);

@@ -97,6 +97,22 @@ struct image_offered {
 	struct image_blob *blobs; /* image configuration, then the layers, lowest first */
 	size_t n_blobs;
 };
+/* A test of one TCP port of an instance. */
+struct port_check {
+	char *instance; /* only in agentd.probe */
+	int64_t port;
+	char *host;	/* `GET /` is sent with this Host; NULL: only a connection is opened */
+	bool open;	/* result: the port has accepted the connection */
+	int64_t status; /* result: of the response; 0: none */
+};
+struct port_checks {
+	struct port_check *items;
+	size_t count;
+};
+DEFINE_MODEL(port_check);
+DEFINE_MODEL(port_checks);
+/* Whether `GET /` has got a status below 500. */
+bool port_check_has_page(const struct port_check *check);
 /* agentd.start: a repeated request returns the instance and does not create a second container. */
 struct agent_start {
 	struct agent_command command;
@@ -117,6 +133,10 @@ struct agent_start {
 	char **unmounted; /* the VOLUMEs of the image that the service does not mount */
 	char **new_paths; /* as in struct plan_slot */
 	uint64_t uptime;  /* µs that replace READY_RUNNING_USEC for the first start; 0: none */
+	char *address_of; /* the stopped instance of the slot whose address it gets, or NULL */
+	char *hostname;	  /* applies unless the service has one; may be NULL */
+	struct port_checks *expected; /* it is not ready before it passes these; may be NULL */
+	bool may_fail;		      /* any exit code finishes it */
 };
 /* The end of a container's output. It is never stored. */
 struct excerpt {
@@ -124,13 +144,21 @@ struct excerpt {
 	char *summary; /* one line for a message */
 };
 DEFINE_MODEL(excerpt);
+/* Why the last probe of a new instance has failed. It is never stored. */
+struct probe_miss {
+	char *text;	/* may have the output of a command */
+	bool expected;	/* the test is one of `expected` in struct agent_start */
+	int64_t status; /* as in its struct port_check */
+};
+DEFINE_MODEL(probe_miss);
 struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
 	struct instance *instance; /* NULL if the container does not exist */
 	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if the state has not been
 	 * published yet. */
 	int64_t sequence;
-	bool finishing;	       /* agentd removes the instance when its run has ended */
-	struct excerpt *crash; /* from the last exit during its own deploy, or NULL */
+	bool finishing;		 /* agentd removes the instance when its run has ended */
+	struct excerpt *crash;	 /* from the last exit during its own deploy, or NULL */
+	struct probe_miss *miss; /* NULL once it has been ready */
 };
 struct agent_ref { /* request for drain, stop, resume and remove */
 	struct agent_command command;
@@ -138,6 +166,7 @@ struct agent_ref { /* request for drain, stop, resume and remove */
 	/* For stop: time between SIGTERM and SIGKILL; -1: the service's stop_grace. */
 	int64_t grace_ms;
 	bool after_run; /* for remove: a job finishes its run first */
+	bool retire;	/* for remove: agentd completes the removal without the deploy */
 };
 /* agentd.run: runs a pre_deploy command in its own container; a repeated request returns the
  * command's state. */
@@ -173,11 +202,13 @@ struct agent_list {
 struct agent_probe {
 	struct agent_command command;
 	char **instances;
+	struct port_checks *ports; /* tests to make, or NULL */
 };
 struct agent_probed {
 	struct agent_instance
 		*instances; /* in request order; a missing one has a NULL `instance` */
 	size_t n_instances;
+	struct port_checks *ports; /* those of the request, with their results */
 };
 struct agent_listed {
 	/* Highest epoch that agentd has stored for the namespace; if it exceeds the epoch of the

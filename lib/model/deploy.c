@@ -273,6 +273,12 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "for the head; absent: the head keeps its own"),
 	FIELD(struct deploy_request, restart_followers, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "leased restarts the plan's followers; absent: the client does"),
+	FIELD(struct deploy_request, hostnames, CODEC_PAIRS,
+	      .note = "for a recovery: host name of each SERVICE.SLOT"),
+	FIELD(struct deploy_request, pull, CODEC_STRV,
+	      .note = "services whose images are pulled again"),
+	FIELD(struct deploy_request, no_port_check, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a new instance need not answer as the old one does"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {

@@ -183,6 +183,9 @@ struct deploy_request {
 	char *backup;		 /* recover: the id of the off-site backup */
 	char *note_hashes;	 /* as in struct head; NULL keeps those of the last revision */
 	bool restart_followers;	 /* an older client restarts them itself */
+	struct pairs hostnames;	 /* recover: as in the head of the backup */
+	char **pull;		 /* as in struct plan_request */
+	bool no_port_check;	 /* a new instance need not answer as the old one does */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {

@@ -11,6 +11,8 @@ const struct derivable_key derivable_keys[] = {
 	{ "ready.check_from_image", FEATURE_HEALTH, "ready" },
 	{ "routes.http.sticky", FEATURE_EDGE, "routes" },
 	{ "routes.http.compress", FEATURE_EDGE, "routes" },
+	{ "follow_addresses", FEATURE_CONTINUITY, "depends_on" },
+	{ "expose", FEATURE_CONTINUITY, "ports" },
 	{ NULL, FEATURE_NONE, NULL },
 };
 

@@ -88,6 +88,10 @@ static const struct codec_field instance_fields[] = {
 	      .note = "volumes that it can write to; not stored"),
 	FIELD(struct instance, image_data, CODEC_PAIRS,
 	      .note = "name of the data in each written VOLUME of its image; not stored"),
+	FIELD(struct instance, hostname, CODEC_STRING,
+	      .note = "host name that its deploy has chosen"),
+	FIELD(struct instance, retiring, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it is replaced, and agentd removes it when its process has ended"),
 	FIELD_END,
 };
 const struct codec_schema instance_schema = {

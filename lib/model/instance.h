@@ -56,8 +56,10 @@ struct instance {
 	int64_t recent_exits;
 	/* How the process last exited, kept across restarts; NULL if it never exited. */
 	char *ended;
-	char *started; /* start time of the process, in the engine's format */
-	char *since;   /* when the state last changed; RFC 3339 */
+	char *started;	/* start time of the process, in the engine's format */
+	char *since;	/* when the state last changed; RFC 3339 */
+	char *hostname; /* the name that its deploy has chosen, or NULL; see hostname.h */
+	bool retiring;	/* it is replaced, and agentd removes it when its process has ended */
 	/* Only in agentd's answers, and never stored: the volumes that it can write to. */
 	char **writes;
 	/* The same for the unmounted VOLUMEs of its image that have data: path → name as a volume.

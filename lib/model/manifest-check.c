@@ -267,6 +267,7 @@ static void check_job(struct check *c, const struct service *s)
 		{ s->may_finish, "may_finish", "is not run by a deploy" },
 		{ s->pre_deploy, "pre_deploy", "is not run by a deploy" },
 		{ s->replace_with, "replace_with", "resolves names in each run" },
+		{ s->follow_addresses, "follow_addresses", "resolves names in each run" },
 	};
 
 	for (size_t i = 0; s->schedule && i < ARRAY_SIZE(keys); i++)
@@ -297,6 +298,14 @@ static void check_privileges(struct check *c, const struct service *s)
 
 static void check_ports(struct check *c, const struct service *s)
 {
+	int64_t number = 0;
+
+	if (strv_count(s->expose) > MANIFEST_MAX_LIST)
+		refuse(c, AT(s, "%s", "expose"), "must have at most %d items", MANIFEST_MAX_LIST);
+	for (size_t i = 0; s->expose && s->expose[i] && i < MANIFEST_MAX_LIST; i++)
+		if (int_parse(s->expose[i], 1, UINT16_MAX, &number) < 0)
+			refuse(c, AT(s, "expose[%zu]", i), "must be a number from 1 to %d",
+			       UINT16_MAX);
 	for (size_t i = 0; i < s->n_ports; i++) {
 		/* dnsd answers SRV queries for `_NAME._tcp`, and a label has at most 63 bytes. */
 		if (strlen(s->ports[i].name) == NAME_LENGTH_MAX)
@@ -340,6 +349,7 @@ static void check_depends(struct check *c, const struct service *s)
 			       name);
 	}
 	check_among_depends(c, s, "replace_with", s->replace_with);
+	check_among_depends(c, s, "follow_addresses", s->follow_addresses);
 	check_among_depends(c, s, "depends_on_start", s->depends_on_start);
 }
 

@@ -15,6 +15,7 @@
 #define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
 #define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
 #define FOR_HEALTH .flags = CODEC_OMIT, .feature = FEATURE_HEALTH
+#define FOR_CONTINUITY .flags = CODEC_OMIT, .feature = FEATURE_CONTINUITY
 #define UNKNOWN_OF(name) .unknown = offsetof(struct name, unknown)
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
@@ -415,6 +416,8 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, traffic, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = traffic_policy_names, .feature = FEATURE_REGIONS,
 	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
+	FIELD(struct service, follow_addresses, CODEC_STRV, FOR_CONTINUITY),
+	FIELD(struct service, expose, CODEC_STRV, FOR_CONTINUITY),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -684,9 +687,10 @@ static char *hash_json(const json_t *json)
 }
 
 static char *const not_the_container[] = {
-	"replicas",	    "routes",	    "update",	      "pull",	 "placement",
-	"depends_on",	    "pre_deploy",   "reachable_from", "aliases", "replace_with",
-	"depends_on_start", "create_paths", "traffic",	      NULL,
+	"replicas",  "routes",		 "update",	     "pull",
+	"placement", "depends_on",	 "pre_deploy",	     "reachable_from",
+	"aliases",   "replace_with",	 "depends_on_start", "create_paths",
+	"traffic",   "follow_addresses", "expose",	     NULL,
 };
 
 bool service_key_is_outside(const char *key)

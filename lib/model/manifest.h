@@ -207,6 +207,8 @@ struct service {
 	bool new_privileges;	       /* setuid bits and file capabilities take effect */
 	struct job_schedule *schedule; /* NULL: not a job */
 	int traffic;		       /* enum traffic_policy */
+	char **follow_addresses;       /* like `replace_with`, but only if an address changes */
+	char **expose;		       /* TCP ports, in decimal, that only other services use */
 	json_t *unknown;
 };
 

@@ -55,6 +55,8 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "the keys of ready that apply to running instances"),
 	FIELD(struct head_service, near, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "gateways and resolvers prefer the replicas of their own region"),
+	FIELD(struct head_service, may_fail, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it runs once, and a rollback has accepted its failure"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -210,6 +212,8 @@ static const struct codec_field head_fields[] = {
 	      .note = "the deploy in progress; absent: none"),
 	FIELD(struct head, outcome, CODEC_STRING,
 	      .note = "outcome of the deploy that this entry closes"),
+	FIELD(struct head, hostnames, CODEC_PAIRS,
+	      .note = "host name of each SERVICE.SLOT with data, unless it is the default"),
 	FIELD_END,
 };
 const struct codec_schema head_schema = { .name = "head",

@@ -44,6 +44,7 @@ struct head_service {
 	struct job_schedule *schedule; /* NULL: not a job */
 	struct head_checks *checks;    /* NULL: a job, or an older version wrote the head */
 	bool near;		       /* TRAFFIC_NEAR is in effect */
+	bool may_fail;		       /* it runs once, and a rollback has accepted its failure */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {
@@ -150,7 +151,8 @@ struct head {
 	char *former_branch;
 	char *restored;	  /* the id of the last off-site backup that was restored; otherwise NULL */
 	char **held_jobs; /* the jobs of a restored namespace, which begin paused */
-	char *note_hashes; /* of the notes about the Compose files; only ployzctl reads them */
+	char *note_hashes;	/* of the notes about the Compose files; only ployzctl reads them */
+	struct pairs hostnames; /* those that are not the default; see hostname.h */
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;

@@ -151,6 +151,8 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, without_data, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the deploy fails if the image has a VOLUME, whose data the slot would "
 		      "leave"),
+	FIELD(struct plan_slot, keeps_address, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the new instance gets the address of the old one"),
 	FIELD_END,
 };
 const struct codec_schema plan_slot_schema = {
@@ -299,6 +301,8 @@ static const struct codec_field plan_fields[] = {
 	      .note = "the `derived` of the new release"),
 	FIELD(struct plan, digest, CODEC_STRING,
 	      .note = "only from ployzctl plan: the value for deploy --approved"),
+	FIELD(struct plan, continuity, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machines that have answered have the feature of this name"),
 	FIELD_END,
 };
 const struct codec_schema plan_schema = { .name = "plan",
@@ -383,6 +387,8 @@ static const struct codec_field plan_request_fields[] = {
 		   .note = "for a branch or a restore: the volumes that get other data"),
 	FIELD(struct plan_request, assumed, CODEC_POINTER, .schema = &assumptions_schema,
 	      .note = "for the preview of a restore: what it does before the deploy"),
+	FIELD(struct plan_request, pull, CODEC_STRV,
+	      .note = "services whose images are pulled again"),
 	FIELD_END,
 };
 const struct codec_schema plan_request_schema = {
@@ -414,17 +420,27 @@ char *plan_slot_registry(const struct plan_slot *slot, const struct service *ser
 	return registry_secret_of_image(service->image);
 }
 
+bool service_follows(const struct service *service, const char *dependency)
+{
+	return strv_contains(service->replace_with, dependency) ||
+	       strv_contains(service->follow_addresses, dependency);
+}
+
 const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			       const struct service *service)
 {
-	for (char **name = service->replace_with; name && *name; name++) {
+	for (char **name = service->depends_on; name && *name; name++) {
 		const struct head_service *before = head_service(head, *name);
+		const bool by_address = strv_contains(service->follow_addresses, *name);
 		size_t kept = 0;
 
+		if (!service_follows(service, *name))
+			continue;
 		for (size_t i = 0; i < plan->n_slots; i++) {
 			if (!streq(plan->slots[i].service, *name))
 				continue;
-			if (plan->slots[i].action != SLOT_KEEP)
+			if (plan->slots[i].action != SLOT_KEEP &&
+			    !(by_address && plan->slots[i].keeps_address))
 				return *name;
 			kept++;
 		}

@@ -109,6 +109,7 @@ struct plan_slot {
 	/* start: the slot leaves an unavailable machine, and no other one has shown whether its
 	 * image has a VOLUME. If it has, the deploy fails. */
 	bool without_data;
+	bool keeps_address; /* replace: the new instance gets the address of the old one */
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
@@ -188,6 +189,7 @@ struct plan {
 	char **near;	 /* the services that get `near` in the head */
 	json_t *derived; /* the values of the derived keys, or NULL */
 	char *digest;	 /* set only by `ployzctl plan`; see approval_digest() */
+	bool continuity; /* the machines that have answered have FEATURE_CONTINUITY */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */
@@ -234,6 +236,7 @@ struct plan_request {
 	struct fill *fills;
 	size_t n_fills;
 	struct assumptions *assumed; /* for the preview of a restore; otherwise NULL */
+	char **pull;		     /* the services that are treated as with `pull: always` */
 };
 DEFINE_MODEL(plan_request);
 
@@ -245,8 +248,10 @@ bool host_ports_overlap(const struct host_port *a, const struct host_port *b);
 /* Returns the name of the registry secret if the slot's machine may have to pull the image of
  * `service`, otherwise NULL. `service` may be NULL. The caller frees the result. */
 char *plan_slot_registry(const struct plan_slot *slot, const struct service *service);
-/* Returns the first service in `replace_with` (borrowed) that gains or loses an instance, or NULL.
- * `head` is the committed state. */
+/* Whether the service names this dependency in `replace_with` or `follow_addresses`. */
+bool service_follows(const struct service *service, const char *dependency);
+/* Returns the first such dependency (borrowed) whose change replaces the service, or NULL. `head`
+ * is the committed state. */
 const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			       const struct service *service);
 

@@ -164,12 +164,16 @@ static const struct codec_field drained_request_fields[] = {
 	      .note = "watermark that the gateway must apply before connections are counted"),
 	FIELD(struct drained_request, wait_ms, CODEC_INT,
 	      .note = "maximum time to wait before answering"),
+	FIELD(struct drained_request, streams_ms, CODEC_INT, .flags = CODEC_OMIT, .max = INT32_MAX,
+	      .note = "a shorter time to wait for WebSockets and event streams"),
 	FIELD_END,
 };
 const struct codec_schema drained_request_schema = SCHEMA(drained_request);
 
 static const struct codec_field drained_fields[] = {
 	FIELD(struct drained, connections, CODEC_INT, .note = "number of remaining connections"),
+	FIELD(struct drained, only_streams, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "all of them are WebSockets or event streams"),
 	FIELD_END,
 };
 const struct codec_schema drained_schema = SCHEMA(drained);

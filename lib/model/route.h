@@ -97,9 +97,11 @@ struct drained_request { /* routed.drained: answered once no connection is left,
 	char **instances;
 	struct watermark wanted;
 	int64_t wait_ms;
+	int64_t streams_ms; /* a shorter wait for WebSockets and event streams; 0: none */
 };
 struct drained {
 	int64_t connections; /* number of remaining connections */
+	bool only_streams;   /* all of them are WebSockets or event streams */
 };
 enum route_server_state {
 	ROUTE_SERVER_DOWN,

@@ -37,16 +37,3 @@ bool features_none_lacks(const struct plan_input *input, enum feature feature)
 	}
 	return support_judge(&tally) != SUPPORT_LACKING;
 }
-
-bool features_all_have(const struct plan_input *input, enum feature feature)
-{
-	struct support_tally tally = { .feature = feature };
-
-	for (size_t i = 0; i < input->n_machines; i++) {
-		const struct machine_view *view = &input->machines[i];
-
-		support_count(&tally, true,
-			      view->probe ? view->probe->features : view->member->features);
-	}
-	return support_judge(&tally) == SUPPORT_ALL;
-}

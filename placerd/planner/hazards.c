@@ -3,17 +3,23 @@
 
 #include "lib/model/mounts.h"
 
-/* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
-static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
+/* Returns NULL if the row has no old instance, or its machine does not list the image. */
+static const struct image_seen *old_image_of(const struct placing *placing,
+					     const struct plan_slot *row)
 {
-	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
 	const struct probe *probe =
 		host_find(placing->planning, row->from ?: row->machine)->view->probe;
 
-	for (size_t i = 0; !seen && row->old && i < probe->n_images; i++)
+	for (size_t i = 0; row->old && i < probe->n_images; i++)
 		if (streq(probe->images[i].image, placing->head->digest))
-			seen = &probe->images[i];
-	return seen;
+			return &probe->images[i];
+	return NULL;
+}
+
+/* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
+static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
+{
+	return build_on(placing, &placing->build, placing->source) ?: old_image_of(placing, row);
 }
 
 static bool has_finished(const struct planning *planning, const struct head_service *service)
@@ -207,6 +213,60 @@ static void advise_overlap(const struct placing *placing, struct plan_slot *row)
 			   "may write the data at once, as with uploads, and never for a database");
 	free(row->why_update);
 	row->why_update = strbuf_steal(&text);
+}
+
+static bool has_mount(const struct service *service, const struct mount *mount)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (streq(service->mounts[i].target, mount->target) &&
+		    streq(service->mounts[i].volume, mount->volume) &&
+		    streq(service->mounts[i].bind, mount->bind))
+			return true;
+	return false;
+}
+
+static bool has_writable_mounts_of(const struct service *service, const struct service *other)
+{
+	for (size_t i = 0; i < other->n_mounts; i++)
+		if (!other->mounts[i].readonly && !other->mounts[i].tmpfs &&
+		    !has_mount(service, &other->mounts[i]))
+			return false;
+	return true;
+}
+
+/* Whether the old instance, if it is resumed, finds what the new one has written. */
+static bool writes_same_data(const struct placing *placing, const struct plan_slot *row)
+{
+	_cleanup_(strv_freep) char **paths =
+		service_unmounted(placing->service, image_of(placing, row));
+	_cleanup_(strv_freep) char **old_paths =
+		service_unmounted(placing->before, old_image_of(placing, row));
+
+	for (char **path = paths; path && *path; path++)
+		if (!strv_contains(old_paths, *path))
+			return false;
+	return has_writable_mounts_of(placing->before, placing->service) &&
+	       has_writable_mounts_of(placing->service, placing->before);
+}
+
+bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct plan *plan = placing->planning->plan;
+	const struct service *service = placing->service;
+	const struct instance *old = old_of(placing->planning, row);
+
+	if (!plan->continuity || row->update != UPDATE_STOP_FIRST || row->from || !old ||
+	    !old->address || !instance_holds_address(old) || old->finished || !placing->before)
+		return false;
+	/* The packet filter has one set of rules for an address. */
+	if (!service_has_address(service) || service->network != placing->before->network ||
+	    service->once || service->schedule)
+		return false;
+	/* Any new instance can pass a write on to a new copy, which a failed deploy discards. */
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (plan->volumes[i].from || plan->volumes[i].fill)
+			return false;
+	return writes_same_data(placing, row);
 }
 
 void hazards_plan(const struct placing *placing)

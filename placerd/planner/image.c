@@ -116,12 +116,34 @@ static void find_pinned(struct placing *placing)
 		placing->reference = pairs_get(planning->input->references, placing->service->name);
 }
 
+bool image_is_pulled(const struct placing *placing)
+{
+	return placing->service->pull == PULL_ALWAYS ||
+	       strv_contains(placing->planning->input->pull, placing->service->name);
+}
+
+/* No machine has the name, as after a failover, and the registry may have another version under it.
+ * The name is resolved again only if nothing can provide the committed image. */
+static void keep_committed(struct placing *placing)
+{
+	if (!placing->before || !placing->head->digest ||
+	    !streq(placing->before->image, placing->service->image))
+		return;
+	placing->pinned = placing->head->digest;
+	find_pinned(placing);
+	if (placing->source || placing->reference)
+		return;
+	placing->pinned = placing->digest = NULL;
+	build_clear(&placing->build);
+	placing->build = (struct build){ 0 };
+}
+
 /* An image keeps the id under which it was committed, whichever machine now provides it. */
 void image_find(struct placing *placing)
 {
 	const struct host *source = NULL;
 
-	if (!placing->pinned && placing->service->pull != PULL_ALWAYS)
+	if (!placing->pinned && !image_is_pulled(placing))
 		source = newest_find(placing, &placing->held);
 	if (placing->held)
 		placing->pinned = placing->head->digest;
@@ -134,6 +156,8 @@ void image_find(struct placing *placing)
 					  ? placing->head->digest
 					  : build_named(placing, source)->digest;
 		placing->reference = find_reference(placing);
+	} else if (!image_is_pulled(placing)) {
+		keep_committed(placing);
 	}
 }
 
@@ -201,9 +225,11 @@ void image_plan(const struct placing *placing)
 			  placing->service->image, placing->service->name);
 	if (!placing->source) {
 		/* The machines that ran the committed image are away, but its registry is known. */
-		if (placing->reference && head && head->n_slots &&
-		    streq(placing->digest, head->digest))
-			add_row(placing, head->slots[0].machine);
+		const char *machine = head && head->n_slots ? head->slots[0].machine
+							    : placing->planning->input->self;
+
+		if (placing->reference && head && machine && streq(placing->digest, head->digest))
+			add_row(placing, machine);
 		return;
 	}
 	add_row(placing, placing->source->view->member->id);

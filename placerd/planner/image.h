@@ -34,6 +34,8 @@ void newest_warn(const struct placing *placing);
 
 /* Determines the service's image. Call it before placing any slot. */
 void image_find(struct placing *placing);
+/* Whether the deploy asks the registry what the name means. */
+bool image_is_pulled(const struct placing *placing);
 /* Adds the image to the plan. Call it after placing all slots of the service. */
 void image_plan(const struct placing *placing);
 /* Returns the id of the service's image (borrowed) if the machine has that image and can run it,

@@ -123,9 +123,12 @@ void find_change(const struct placing *placing, const struct host *host, const s
 	*ret = (struct change){ .digest = digest };
 	if (same && digest)
 		return;
-	if (same && service->pull == PULL_ALWAYS) {
-		ret->why = xstrdup("the service sets `pull: always`, so the image is fetched "
-				   "first; the instance is kept if the image has not changed");
+	if (same && image_is_pulled(placing)) {
+		ret->why =
+			xasprintf("%s, so the image is fetched first; the instance is kept if the "
+				  "image has not changed",
+				  service->pull == PULL_ALWAYS ? "the service sets `pull: always`"
+							       : "the deploy has --pull");
 		return;
 	}
 	/* No machine has an image with this name any more, but the instance's image had this

@@ -180,6 +180,11 @@ static enum turn turn_of(const struct placing *placing)
 	return follows_volume(placing) ? TURN_FOLLOWS_VOLUME : TURN_ORDINARY;
 }
 
+static bool may_follow(const struct placing *placing)
+{
+	return placing->service->replace_with || placing->service->follow_addresses;
+}
+
 /* With several regions, a service's dependencies are placed first, so that it can follow them. */
 static void place_service(struct placing *placing, enum turn turn, bool *placed)
 {
@@ -198,7 +203,7 @@ static void place_service(struct placing *placing, enum turn turn, bool *placed)
 	slots_place(placing);
 	warn_host_network(planning, placing->service);
 	renewal_check(placing);
-	if (!placing->service->replace_with)
+	if (!may_follow(placing))
 		image_plan(placing);
 }
 
@@ -226,7 +231,7 @@ static void plan_deploy(struct planning *planning)
 		plan_services(planning, turn);
 	slots_replace_with(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
-		if (planning->placings[i].service->replace_with)
+		if (may_follow(&planning->placings[i]))
 			image_plan(&planning->placings[i]);
 	slots_remove_services(planning);
 }
@@ -421,6 +426,7 @@ static struct plan *make(const struct plan_input *input)
 	plan->sequence = (int64_t)input->sequence;
 	plan->revision = input->head ? input->head->revision : 0;
 	plan->hash = manifest_whole_hash(input->manifest);
+	plan->continuity = features_none_lacks(input, FEATURE_CONTINUITY);
 	planning.same_manifest = is_committed(input, plan->hash);
 	planning.wanted->ns = xstrdup(plan->ns);
 	for (size_t i = 0; i < input->manifest->n_services; i++)
@@ -485,7 +491,7 @@ struct plan *plan_make(const struct plan_input *input)
 	/* The simulation of a recovery plans the committed manifest many times. */
 	if (input->manifest == input->before)
 		return make(input);
-	if (features_all_have(input, FEATURE_DERIVED))
+	if (features_none_lacks(input, FEATURE_DERIVED))
 		derived = derived_choose(input->manifest, input->before);
 	if (derived || strv_count(input->manifest->derived)) {
 		completed.manifest = manifest = codec_copy(&manifest_schema, input->manifest);

@@ -49,6 +49,7 @@ struct plan_input {
 	const struct offsite_state *offsite; /* this field and the next: see struct salvage */
 	bool offsite_unknown;
 	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
+	char *const *pull;		   /* as in struct plan_request */
 };
 
 /* A machine and its remaining capacity while the plan is being made. */
@@ -305,6 +306,8 @@ void local_warn_apart(struct planning *planning);
 
 /* Adds warnings, and marks the removals that must stop first. Call it after placing all slots. */
 void hazards_plan(const struct placing *placing);
+/* Whether the row's new instance may take the old one's address, and so its clients, at once. */
+bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row);
 
 /* --- renewal.c */
 
@@ -415,13 +418,10 @@ const char *diff_why_kept(const struct placing *placing);
 void diff_traffic(struct planning *planning);
 void diff_derived(struct planning *planning);
 
-/* --- emptied.c */
+/* --- emptied.c, protection.c */
 
 /* Warns about new volumes at paths that have data. Call it after volumes_plan(). */
 void emptied_warn(struct planning *planning);
-
-/* --- protection.c */
-
 /* `was` is the committed route of the same key, or NULL. */
 void protection_warn(struct planning *planning, const struct head_route *route,
 		     const struct head_route *was);
@@ -436,9 +436,8 @@ void routes_plan(struct planning *planning);
 /* --- features.c */
 
 void features_check(struct planning *planning);
-/* Of a machine that has not answered, only the second function counts the recorded features. */
+/* Only the machines that have answered count. */
 bool features_none_lacks(const struct plan_input *input, enum feature feature);
-bool features_all_have(const struct plan_input *input, enum feature feature);
 
 /* --- quota.c */
 

@@ -414,7 +414,9 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	_cleanup_free_ char *obstacle = lost_machine(planning, kept.machine);
 	_cleanup_free_ char *down = slot_down(planning, slot);
 	_cleanup_free_ char *why =
-		xasprintf("the instances of service %s change (`replace_with`)", other);
+		strv_contains(placing->service->follow_addresses, other)
+			? xasprintf("the addresses of service %s change", other)
+			: xasprintf("the instances of service %s change (`replace_with`)", other);
 
 	if (obstacle) {
 		plan_warn(planning, WARNING_SLOT_NOT_FOLLOWING,
@@ -434,6 +436,7 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	host_unclaim(host, plan->ns, placing->service);
 	if (replace_here(placing, host, slot, host_instance(host, slot->instance), why)) {
 		plan->slots[at] = plan->slots[--plan->n_slots];
+		plan->slots[at].keeps_address = hazards_allow_address(placing, &plan->slots[at]);
 		/* A drain must still report the slot that it cannot move. */
 		if (!down) {
 			plan->slots[at].stays = steal(kept.stays);
@@ -458,6 +461,13 @@ void slots_replace_with(struct planning *planning)
 	const struct plan *plan = planning->plan;
 	bool found = planning->input->head && !plan->n_refusals;
 
+	for (size_t i = 0; found && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+
+		row->keeps_address =
+			row->action == SLOT_REPLACE &&
+			hazards_allow_address(plan_placing(planning, row->service), row);
+	}
 	while (found) {
 		found = false;
 		for (size_t i = 0; i < planning->n_placings; i++) {

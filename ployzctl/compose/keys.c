@@ -234,7 +234,7 @@ static const struct key service_keys[] = {
 	COPY("entrypoint", TEXTS, "entrypoint"),
 	INNER("env_file", OBJECTS, env_file_keys),
 	READ("environment", PAIRS),
-	IDLE("expose", "the services reach each other on every port"),
+	READ("expose", ANY),
 	READ("extends", ANY),
 	REFUSE("external_links", "remove it, and use the name SERVICE.NAMESPACE.ployz.internal"),
 	COPY("extra_hosts", TEXTS, "extra_hosts"),

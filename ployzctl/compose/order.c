@@ -219,6 +219,13 @@ static bool has_followed(const struct compose_service *s, const char *name)
 	       service_update(c->get_committed(c->userdata), before, NULL) == UPDATE_STOP_FIRST;
 }
 
+/* Such a service may be a proxy, which resolves names only when it starts. */
+static bool is_entrance(const struct compose_service *s)
+{
+	return node_item(node_get(s->to, "routes"), 0) ||
+	       (node_item(node_get(s->to, "publish"), 0) && !runtime_is_database(s));
+}
+
 /* The services that are replaced with their dependencies, and those that are not. */
 struct followers {
 	struct node *replaced, *kept;
@@ -228,15 +235,20 @@ static void follow(const struct compose_service *s, const struct node *name,
 		   const struct node *dependency, const struct followers *followers)
 {
 	const struct node *other = node_get(node_get(s->compose->manifest, "services"), name->text);
+	bool follows = false;
 
 	if (compose_is(s->to, "once") || compose_is(other, "once") ||
 	    compose_at(s->to, "schedule") || node_boolean(compose_at(dependency, "restart")) == 0)
 		return;
+	/* `replace_with` is for the machines and clients that do not know the other key. */
 	if (!pauses(s) || has_followed(s, name->text))
 		compose_list(s->to, "replace_with", name, name->text);
-	node_set(compose_has(node_get(s->to, "replace_with"), name->text) ? followers->replaced
-									  : followers->kept,
-		 s->from->key, node_new(s->from, NODE_MAP));
+	follows = compose_has(node_get(s->to, "replace_with"), name->text) || is_entrance(s);
+	if (follows && !compose_is(dependency, "restart") &&
+	    !compose_at(s->from, COMPOSE_OWN "/follow_addresses"))
+		compose_list(s->to, "follow_addresses", name, name->text);
+	node_set(follows ? followers->replaced : followers->kept, s->from->key,
+		 node_new(s->from, NODE_MAP));
 }
 
 static void finish_dependencies(const struct compose_service *s, const struct followers *followers)
@@ -272,14 +284,13 @@ void order_finish(struct compose *c)
 			finish_dependencies(&s, &followers);
 	}
 	if (followers.replaced->count)
-		compose_note(
-			c, followers.replaced->items[0],
-			"a replaced container gets a new address, so a deploy also replaces what "
-			"depends on it: %s; `restart: false` under a dependency prevents that",
-			compose_enumerate(c, followers.replaced));
+		compose_note(c, followers.replaced->items[0],
+			     "if a service gets a new address, a deploy also replaces what "
+			     "depends on it: %s; `restart: false` under a dependency prevents that",
+			     compose_enumerate(c, followers.replaced));
 	if (followers.kept->count)
 		compose_note(c, followers.kept->items[0],
-			     "a replaced container gets a new address, but these dependents keep "
+			     "if a service gets a new address, these dependents keep "
 			     "running, because they would pause: %s; for one that resolves names "
 			     "only when it starts, write `restart: true` under the dependency in "
 			     "`depends_on`",

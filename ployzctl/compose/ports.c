@@ -133,6 +133,18 @@ static const struct node *first_publisher(const struct compose_service *s, const
 	return s->from;
 }
 
+static void warn_hidden_visitors(const struct compose_service *s, const struct node *port,
+				 bool secure)
+{
+	compose_warn(s->compose, port,
+		     "on port %s, every visitor has the gateway's private address, so a rule such "
+		     "as `allow 10.0.0.0/8` admits everyone; %s",
+		     secure ? "443" : "80",
+		     secure ? "give the route `proxy_protocol: true` under " COMPOSE_OWN
+			      ", and have the service accept that protocol"
+			    : "have the service take the address from X-Forwarded-For");
+}
+
 static void route(const struct compose_service *s, const struct node *port, const char *number)
 {
 	const bool plain = streq(number, "80"), secure = streq(number, "443");
@@ -140,6 +152,8 @@ static void route(const struct compose_service *s, const struct node *port, cons
 		ports_route(s, plain || secure ? "http" : "tcp", port, node_get(port, "target"));
 
 	explain_port(s, port, number, true);
+	if (plain || secure)
+		warn_hidden_visitors(s, port, secure);
 	if (!plain)
 		compose_put(made, secure ? "tls" : "listen", port, secure ? "passthrough" : number);
 	compose_note(
@@ -279,6 +293,18 @@ static void take_extension(const struct compose_service *s, const struct node *i
 	}
 }
 
+/* Every port is open to the other services, so a range or a port for UDP needs nothing. */
+static void take_exposed(const struct compose_service *s, const struct node *item)
+{
+	const struct node *parts = compose_split(item, node_text(item) ?: "", '/');
+	int64_t number = 0;
+
+	if (int_parse(parts->items[0]->text, 1, UINT16_MAX, &number) == 0 &&
+	    strcasecmp(node_text(node_item(parts, 1)) ?: "tcp", "tcp") == 0 &&
+	    !node_item(node_get(s->to, "expose"), MANIFEST_MAX_LIST - 1))
+		compose_list(s->to, "expose", item, parts->items[0]->text);
+}
+
 void ports_translate(const struct compose_service *s)
 {
 	const struct node *ports = node_get(s->from, "ports");
@@ -292,6 +318,9 @@ void ports_translate(const struct compose_service *s)
 	}
 	NODE_EACH (port, ports)
 		take_port(s, port);
+	NODE_EACH (item, node_get(s->from, "expose"))
+		if (!compose_is_full(s->compose, item))
+			take_exposed(s, item);
 	NODE_EACH (item, node_get(s->from, "x-ports"))
 		if (!compose_is_full(s->compose, item))
 			take_extension(s, item);

@@ -247,6 +247,20 @@ static void finish_services(struct compose *c)
 
 /* --- the project */
 
+static void report_proxy(struct compose *c, const struct node *service)
+{
+	if (compose_at(service, "build"))
+		compose_warn(c, service,
+			     "service %s is left out, because the gateway routes in its place; the "
+			     "rules that its build adds, and the files that it serves, are lost; "
+			     "to keep them, build a plain proxy that names its upstreams and does "
+			     "not watch the engine",
+			     service->key);
+	else
+		compose_note(c, service, "service %s is left out: the gateway does its work",
+			     service->key);
+}
+
 void translate_project(struct compose *c)
 {
 	const struct node *own = NULL;
@@ -265,9 +279,7 @@ void translate_project(struct compose *c)
 	services = node_make(c->manifest, "services", NODE_MAP);
 	NODE_EACH (service, node_get(c->project, "services"))
 		if (proxies_is_one(service))
-			compose_note(c, service,
-				     "service %s is left out: the gateway does its work",
-				     service->key);
+			report_proxy(c, service);
 		else if (!compose_is_full(c, service))
 			take_service(c, service, services);
 	if (!services->count)

@@ -3,7 +3,7 @@
 
 struct rollback_options {
 	int64_t to;
-	bool current, with_data;
+	bool current, with_data, no_port_check;
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct rollback_options, to), NULL, "N",
@@ -12,6 +12,8 @@ static const struct config_row rows[] = {
 	  "deploy the committed revision again, to start the instances that it lacks", 0, 0 },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
+	{ "no-port-check", CONFIG_BOOL, offsetof(struct rollback_options, no_port_check), NULL,
+	  NULL, HELP_NO_PORT_CHECK, 0, 0 },
 	OPTION_YES(" before removing all services, replacing data or starting without it"),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,
@@ -138,6 +140,7 @@ int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 	if (revisions_read(task->ctl, ns, &to, 1, &revisions, &failure) < 0)
 		return await_report(task->ctl, &failure);
 	code = prepare(task, ns, &revisions.items[0]);
+	task->no_port_check = true;
 	if (!code)
 		code = deploy_task_plan(task);
 	if (!code)
@@ -177,6 +180,7 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (options->with_data)
 		return restore_revision(ctl, revision, revisions.items[1].content);
+	task.no_port_check = options->no_port_check;
 	code = deploy_task_run(&task);
 	if ((!code || task.committed) && !ctl->ended && !options->current)
 		note_scale(ctl, &revisions.list, revision);

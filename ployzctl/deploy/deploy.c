@@ -54,6 +54,7 @@ int deploy_task_plan(struct deploy_task *task)
 		.relocation = task->relocation,
 		.fills = task->lineage ? task->lineage->volumes : task->fills,
 		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
+		.pull = task->pull,
 	};
 
 	plan_free(steal(task->plan));
@@ -147,6 +148,9 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
 		.backup = task->backup,
 		.note_hashes = task->note_hashes,
+		.pull = task->pull,
+		.no_port_check = task->no_port_check,
+		.hostnames = task->hostnames,
 		.restart_followers =
 			task->relocation || task->plan->followers || task->plan->unready_followers,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },

@@ -272,6 +272,9 @@ struct deploy_task {
 	const struct pairs *references; /* as in struct deploy_request, or NULL */
 	char *backup;			/* as in struct deploy_request */
 	char *note_hashes;		/* likewise */
+	char **pull;			/* likewise */
+	bool no_port_check;		/* likewise */
+	struct pairs hostnames;		/* likewise */
 	int64_t to;			/* target revision of a rollback */
 	struct relocation *relocation;	/* what a migration moves */
 	struct fill *fills;		/* what a restore gives to volumes; owned */
@@ -391,5 +394,7 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 void policy_print(FILE *to, const struct policy *policy);
 extern const struct verb_options options_ns_policy;
 int verb_ns_policy(struct ployzctl *ctl, const struct command *command);
+
+#define HELP_NO_PORT_CHECK "accept new instances that do not answer where the old ones do"
 
 #endif

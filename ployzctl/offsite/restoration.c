@@ -397,9 +397,28 @@ static int add_fills(const struct restoration *restoration, const struct invento
 	return 0;
 }
 
+/* Returns the saved names of the services whose data is restored. */
+static struct pairs saved_hostnames(const struct restoration *restoration)
+{
+	const struct pairs *all = &restoration->saved->head->hostnames;
+	struct pairs names = { NULL, 0 };
+
+	for (size_t i = 0; restoration->manifest && i < all->count; i++) {
+		_cleanup_free_ char *name =
+			xstrndup(all->items[i].key, strcspn(all->items[i].key, "."));
+		const struct service *service = manifest_service(restoration->manifest, name);
+
+		if (!restoration->volume ||
+		    (service && service_mounts(service, restoration->volume)))
+			pairs_add(&names, all->items[i].key, all->items[i].value);
+	}
+	return names;
+}
+
 int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 }, after = { 0 };
+	_cleanup_(pairs_free) struct pairs hostnames = saved_hostnames(restoration);
 	_cleanup_(filling_clear) struct filling filling = {
 		.task = { .ctl = ctl,
 			  .verb = VERB_RECOVER,
@@ -407,6 +426,7 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 			  .manifest = restoration->manifest,
 			  .digests = &restoration->digests,
 			  .references = &restoration->references,
+			  .hostnames = hostnames,
 			  .backup = restoration->catalogue->id,
 			  .approved = true,
 			  .plan_seq = restoration->sequence },

@@ -1,4 +1,5 @@
 /* Saves one namespace: its committed revision, its volumes at one instant, and its images. */
+#include "lib/model/hostname.h"
 #include "ployzctl/offsite/save.h"
 
 #include "lib/model/move-site.h"
@@ -136,6 +137,26 @@ static void choose_volumes(struct work *work)
 }
 
 /* Returns 0, or an exit code after printing an error. */
+/* The head lacks the default names, and those of containers that an earlier release has started. */
+static int add_hostnames(struct ployzctl *ctl, struct head *head,
+			 const struct head_service *service)
+{
+	for (size_t i = 0; i < service->n_slots; i++) {
+		_cleanup_free_ char *subject =
+			subject_make(SUBJECT_INSTANCES, service->slots[i].machine, head->ns);
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(instances_freep) struct instances *facts = NULL;
+
+		if (await_entry(ctl, STREAM_FACTS, subject, 0, &instances_schema, &facts,
+				&failure) < 0)
+			return await_report(ctl, &failure);
+		if (facts)
+			hostnames_add(&head->hostnames,
+				      instances_find(facts, service->slots[i].instance));
+	}
+	return 0;
+}
+
 static int read_revision(struct work *work)
 {
 	struct ployzctl *ctl = work->saving->ctl;
@@ -162,6 +183,10 @@ static int read_revision(struct work *work)
 	saved->taken = time_format(time_now_usec());
 	if (saved->head->n_services)
 		code = filling_release(ctl, saved->head, what, &saved->release);
+	for (size_t i = 0; !code && i < saved->head->n_services; i++)
+		if (hostname_is_needed(manifest_service(saved->release->manifest,
+							saved->head->services[i].name)))
+			code = add_hostnames(ctl, saved->head, &saved->head->services[i]);
 	choose_volumes(work);
 	return code;
 }

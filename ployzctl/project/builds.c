@@ -96,6 +96,59 @@ void builds_assume(const struct project *project, bool explain)
 	}
 }
 
+/* --- deploy --pull */
+
+static bool has_registry(const struct service *service)
+{
+	return service->pull != PULL_NEVER && !str_starts(service->image, "localhost/") &&
+	       !str_starts(service->image, "sha256:");
+}
+
+static bool choose_pull(struct project *project, const struct service *service)
+{
+	const struct node *build = build_of(project, service);
+
+	if (build)
+		compose_put((struct node *)build, "pull", build, "true");
+	else if (!has_registry(service))
+		return false;
+	strv_push_unique(&project->pull, xstrdup(service->name));
+	return true;
+}
+
+int builds_choose_pulls(struct project *project, char *const *names)
+{
+	for (size_t i = 0; !*names && i < project->manifest->n_services; i++)
+		choose_pull(project, &project->manifest->services[i]);
+	for (; *names; names++) {
+		const char *name =
+			project->compose.project ? compose_name(&project->compose, *names) : *names;
+		const struct service *service = manifest_service(project->manifest, name);
+
+		if (!service)
+			return session_refuse(FAILURE_INVALID, "correct the name",
+					      "cannot pull the image of service '%.80s': the file "
+					      "has no such service",
+					      *names);
+		if (!choose_pull(project, service))
+			return session_refuse(FAILURE_INVALID, "leave out that service",
+					      "cannot pull the image of service %s: %s is local, "
+					      "or must never be pulled",
+					      name, service->image);
+	}
+	return 0;
+}
+
+char **builds_pulled(struct project *project)
+{
+	_cleanup_(strv_freep) char **chosen = steal(project->pull);
+
+	for (char **name = chosen; name && *name; name++)
+		if (has_registry(manifest_service(project->manifest, *name)))
+			strv_push(&project->pull, xstrdup(*name));
+	return project->pull;
+}
+
 /* --- the builder's command */
 
 static void add_option(char ***argv, const char *option, const char *value)

@@ -7,7 +7,7 @@ struct project_options {
 	struct compose_options files;
 	int64_t plan_seq;
 	char *approved;
-	bool build, no_build;
+	bool build, no_build, pull, no_port_check;
 	char *watch;
 	bool rollback;
 };
@@ -40,6 +40,9 @@ static const struct config_row deploy_rows[] = {
 	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
 	  "build also the images that are published", 0, 0 },
 	NO_BUILD_OPTION,
+	OPTION("pull", CONFIG_BOOL, pull, NULL,
+	       "ask the registry for the images of all services, or of the named ones"),
+	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
 	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
 	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
 	OPTION_YES(" before removing all services or hiding data"),
@@ -243,6 +246,7 @@ static int attempt_all(struct project *project, struct deploy_task *task, struct
 
 	if (code)
 		return code;
+	task->pull = builds_pulled(project);
 	code = attempt(task, watch);
 	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
 		for (size_t i = 0; i < count; i++)
@@ -261,6 +265,10 @@ static int check_options(const struct project_options *options)
 		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
 				      "cannot use --approved '%.80s': a digest has %d hex digits",
 				      digest, APPROVAL_LENGTH);
+	if (digest && options->pull)
+		return session_refuse(
+			FAILURE_INVALID, "leave out --pull",
+			"cannot use --pull: with --approved, the images are those of the plan");
 	if (options->build && build_obstacle(options))
 		return session_refuse(FAILURE_INVALID, "leave out --build",
 				      "cannot use --build: with %s, nothing is built",
@@ -294,8 +302,13 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
 	if (!code && options->approved)
 		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
+	if (!code && options->pull)
+		code = features_require(ctl, FEATURE_CONTINUITY, "deploy --pull");
+	if (!code && options->pull)
+		code = builds_choose_pulls(&project, command->words);
 	if (code)
 		return code;
+	task.no_port_check = options->no_port_check;
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;
 	task.supplied = project.supplied;

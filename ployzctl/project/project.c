@@ -12,6 +12,7 @@ void project_clear(struct project *project)
 		codec_clear(&secret_set_schema, &project->sets[i]);
 	free(project->sets);
 	strv_free(project->supplied);
+	strv_free(project->pull);
 	release_free(project->release);
 	head_free(project->head);
 	manifest_free(project->manifest);
@@ -122,14 +123,18 @@ static void drop_refinements(const struct project *project)
 }
 
 /* A project that an older version has deployed must stay deployable during an upgrade. A key of
- * `x-ployz` stays, and the plan refuses it. */
-static void adapt_to_members(struct project *project)
+ * `x-ployz` stays, and the plan refuses it. Returns whether all members read derived keys; placerd
+ * does not know that of a member that is down. */
+static bool adapt_to_members(struct project *project)
 {
 	/* The latest feature is first, because a member that has it also has the earlier ones. */
 	static const struct {
 		enum feature feature;
 		const char *action, *effect;
 	} rows[] = {
+		{ FEATURE_CONTINUITY, "apply all of `depends_on` and `expose`",
+		  "a dependent that would pause keeps running when its dependency gets a new "
+		  "address, and exposed ports are not tested" },
 		{ FEATURE_EDGE, "apply all labels for Traefik",
 		  "`sticky` and `compress` have no effect" },
 		{ FEATURE_HEALTH, "apply all health settings",
@@ -142,18 +147,20 @@ static void adapt_to_members(struct project *project)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-		if (!pairs_get(&needs, feature_name(rows[i].feature)))
+		if (!pairs_get(&needs, feature_name(rows[i].feature)) &&
+		    !(rows[i].feature >= FEATURE_DERIVED && strv_count(project->manifest->derived)))
 			continue;
 		/* The plan repeats the check, and reports any other failure. */
 		if (features_check(project->ctl, rows[i].feature, rows[i].action, &failure) == 0 ||
 		    failure.code != FAILURE_REFUSED)
-			return;
+			return rows[i].feature >= FEATURE_DERIVED;
 		if (derived_drop(project->manifest, rows[i].feature))
 			terminal_line(stderr,
 				      "warning: %s; until you deploy again after the upgrade, %s",
 				      failure.message, rows[i].effect);
 	}
 	drop_refinements(project);
+	return false;
 }
 
 static int open_namespace(struct project *project)
@@ -165,8 +172,8 @@ static int open_namespace(struct project *project)
 		code = read_release(project);
 	if (code || !c->ns)
 		return code;
-	if (c->project)
-		adapt_to_members(project);
+	if (c->project && !adapt_to_members(project))
+		derived_apply(project->manifest, NULL);
 	if (!project->head || head_is_empty(project->head) || !project->head->lineage)
 		return manifest_file_adapt(project->manifest, c->ns, NULL);
 	pairs_free(&project->manifest->branch_env);

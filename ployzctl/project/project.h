@@ -27,6 +27,7 @@ struct project {
 	struct secret_set *sets; /* those versions */
 	size_t n_sets;
 	char *digest; /* of the approved plan, without the values in `sets` */
+	char **pull;  /* the services that --pull selects */
 };
 
 /* --- project.c */
@@ -104,6 +105,11 @@ void builds_assume(const struct project *project, bool explain);
 /* Builds the images, sends them to the session's machine, and names them in the manifest. Without
  * `always`, an image that is published is not built. */
 int builds_run(const struct project *project, bool always);
+/* Applies --pull to the named services, or to all that have a registry. A build then pulls its base
+ * images. Returns 0, or an exit code after printing an error. */
+int builds_choose_pulls(struct project *project, char *const *names);
+/* Returns those of them (borrowed) that do not run an image which a deploy has built, or NULL. */
+char **builds_pulled(struct project *project);
 
 /* --- commands.c */
 

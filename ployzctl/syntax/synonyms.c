@@ -38,7 +38,7 @@ static const struct synonym counterparts[] = {
 			       "a service, run `ployzctl scale NS/SERVICE=0`" },
 	{ "unpause,resume", "to end a maintenance page, run `ployzctl route resume NS`" },
 	{ "build,watch", "run `ployzctl deploy` after a change; it builds the images" },
-	{ "pull", "run `ployzctl deploy`; the machines pull the images" },
+	{ "pull", "run `ployzctl deploy --pull`, which also replaces what has a new image" },
 	{ "wait,rollout status", "a deploy waits until its services are ready; to follow one, run "
 				 "`ployzctl deploy attach ID`" },
 	{ "push,publish,load,commit",

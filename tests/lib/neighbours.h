@@ -120,7 +120,7 @@ static void on_probe(struct bus_call *call, void *request, void *userdata)
 {
 	const struct agent_probe *probe = request;
 	struct neighbours *n = userdata;
-	struct agent_probed probed = { NULL, 0 };
+	struct agent_probed probed = { 0 };
 
 	if (fenced(n, call, probe->command.ns, probe->command.epoch))
 		return;
