@@ -674,7 +674,7 @@ bool control_end(struct control *control)
 	control->ending = true;
 	if (stopped)
 		ask_remove(control);
-	else
+	else if (!control_retire(control, (uint64_t)grace_s(control) * 1000000))
 		ask_stop(control, on_stopped);
 	return true;
 }

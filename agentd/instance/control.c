@@ -50,6 +50,7 @@ void control_free(struct control *control)
 	port_checks_free(control->expected);
 	timer_free(control->restart);
 	timer_free(control->quiet);
+	timer_free(control->retirement.poll);
 	service_free(control->service);
 	agent_start_free(control->order);
 	strv_free(control->mounts);
@@ -583,18 +584,6 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (grace_ms >= 0)
 		control->grace_ms = grace_ms;
 	return control_event(control, event, NULL);
-}
-
-void control_set_retiring(struct control *control)
-{
-	struct agentd *agentd = control->agentd;
-
-	if (control->fact->retiring)
-		return;
-	control->fact->retiring = true;
-	facts_touch(agentd->facts, control->fact);
-	records_set_restart(agentd->records, control->fact->id, false);
-	records_set_flag(agentd->records, control->fact->id, RECORD_REPLACED, true);
 }
 
 bool control_is_out_of_service(const struct control *control)

@@ -122,6 +122,11 @@ struct job_state {
 	char *error;	    /* why the engine has not started that run, or NULL */
 	int64_t exit_code;  /* from the last inspection */
 };
+struct retirement {
+	struct timer *poll;  /* NULL: not begun */
+	uint64_t until_usec; /* the end of its grace, boot-time clock */
+	bool signalled;
+};
 struct control {
 	struct agentd *agentd;
 	struct instance *fact;	   /* owned by facts.c */
@@ -194,6 +199,7 @@ struct control {
 	struct probe_miss *miss;      /* as in struct agent_instance */
 	struct port_checks *expected; /* this field and the next: as in its start request */
 	bool may_fail;
+	struct retirement retirement;
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */
@@ -225,8 +231,6 @@ void control_order(struct control *control, const struct agent_start *order);
  * is kept. */
 bool control_command(struct control *control, enum event event, int64_t grace_ms,
 		     const char *subscriber);
-/* Marks the instance, so that its removal continues after a restart of agentd or the machine. */
-void control_set_retiring(struct control *control);
 /* Whether the instance is draining or stopped, and is not being removed. `control` may be NULL. */
 bool control_is_out_of_service(const struct control *control);
 /* Resumes the instance if it is out of service. `control` may be NULL. */
@@ -292,6 +296,13 @@ bool control_is_finishing(const struct control *control, int64_t exit_code);
 /* Schedules the inspection that decides whether the instance has finished. */
 void control_confirm_exit(struct control *control);
 void control_set_finished(struct control *control, bool finished);
+
+/* --- control-retire.c: a replaced instance that takes long to stop */
+/* Marks the instance, so that its removal continues after a restart of agentd or the machine. */
+void control_set_retiring(struct control *control);
+/* Returns true if the request to stop the container has to wait; control_end() is then called
+ * again. */
+bool control_retire(struct control *control, uint64_t grace_usec);
 
 /* --- control-volumes.c: the instances whose copies are not live */
 /* Whether the container must not run on the copies that it mounts. */

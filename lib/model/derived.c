@@ -12,7 +12,7 @@ const struct derivable_key derivable_keys[] = {
 	{ "routes.http.sticky", FEATURE_EDGE, "routes" },
 	{ "routes.http.compress", FEATURE_EDGE, "routes" },
 	{ "follow_addresses", FEATURE_CONTINUITY, "depends_on" },
-	{ "expose", FEATURE_CONTINUITY, "ports" },
+	{ "check_ports", FEATURE_CONTINUITY, "ports" },
 	{ NULL, FEATURE_NONE, NULL },
 };
 

@@ -301,10 +301,11 @@ static void check_ports(struct check *c, const struct service *s)
 	int64_t number = 0;
 
 	if (strv_count(s->expose) > MANIFEST_MAX_LIST)
-		refuse(c, AT(s, "%s", "expose"), "must have at most %d items", MANIFEST_MAX_LIST);
+		refuse(c, AT(s, "%s", "check_ports"), "must have at most %d items",
+		       MANIFEST_MAX_LIST);
 	for (size_t i = 0; s->expose && s->expose[i] && i < MANIFEST_MAX_LIST; i++)
 		if (int_parse(s->expose[i], 1, UINT16_MAX, &number) < 0)
-			refuse(c, AT(s, "expose[%zu]", i), "must be a number from 1 to %d",
+			refuse(c, AT(s, "check_ports[%zu]", i), "must be a number from 1 to %d",
 			       UINT16_MAX);
 	for (size_t i = 0; i < s->n_ports; i++) {
 		/* dnsd answers SRV queries for `_NAME._tcp`, and a label has at most 63 bytes. */

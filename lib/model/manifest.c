@@ -417,7 +417,7 @@ static const struct codec_field service_fields[] = {
 	      .names = traffic_policy_names, .feature = FEATURE_REGIONS,
 	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
 	FIELD(struct service, follow_addresses, CODEC_STRV, FOR_CONTINUITY),
-	FIELD(struct service, expose, CODEC_STRV, FOR_CONTINUITY),
+	FIELD_KEY(struct service, expose, "check_ports", CODEC_STRV, FOR_CONTINUITY),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -690,7 +690,7 @@ static char *const not_the_container[] = {
 	"replicas",  "routes",		 "update",	     "pull",
 	"placement", "depends_on",	 "pre_deploy",	     "reachable_from",
 	"aliases",   "replace_with",	 "depends_on_start", "create_paths",
-	"traffic",   "follow_addresses", "expose",	     NULL,
+	"traffic",   "follow_addresses", "check_ports",	     NULL,
 };
 
 bool service_key_is_outside(const char *key)

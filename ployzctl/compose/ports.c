@@ -301,8 +301,8 @@ static void take_exposed(const struct compose_service *s, const struct node *ite
 
 	if (int_parse(parts->items[0]->text, 1, UINT16_MAX, &number) == 0 &&
 	    strcasecmp(node_text(node_item(parts, 1)) ?: "tcp", "tcp") == 0 &&
-	    !node_item(node_get(s->to, "expose"), MANIFEST_MAX_LIST - 1))
-		compose_list(s->to, "expose", item, parts->items[0]->text);
+	    !node_item(node_get(s->to, "check_ports"), MANIFEST_MAX_LIST - 1))
+		compose_list(s->to, "check_ports", item, parts->items[0]->text);
 }
 
 void ports_translate(const struct compose_service *s)

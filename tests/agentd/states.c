@@ -233,7 +233,7 @@ static void probes(void)
 		schedule_missed(&p, &rare, now, &next);
 	is_int((long long)next, 400 * (long long)MS, "a slow start is probed often for 30 s");
 	schedule_missed(&p, &rare, now, &next);
-	is_int((long long)next, 30 * (long long)S, "and then every interval");
+	is_int((long long)next, 2 * (long long)S, "and then every 2 s");
 	schedule_begin(&p, now = 0, false);
 	for (verdict = SCHEDULE_WAIT; verdict == SCHEDULE_WAIT && now < 100 * S; now += next)
 		verdict = schedule_missed(&p, &late, now, &next);

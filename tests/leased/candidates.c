@@ -151,7 +151,7 @@ static const struct script_row rows[] = {
 	  "> m1 agentd.drain\n"
 	  ">\n"
 	  "< m1 drain " STATE("shop.web.0.d1", "draining") "\n"
-	  "> m1 routed.drained {\"instances\":[\"shop.web.0.d1\"],\"wanted\":{\"generation\":1,\"intent\":5,\"facts\":7},\"wait_ms\":2000}\n"
+	  "> m1 routed.drained {\"instances\":[\"shop.web.0.d1\"],\"wanted\":{\"generation\":1,\"intent\":5,\"facts\":7},\"wait_ms\":2000,\"streams_ms\":2000}\n"
 	  "> m2 routed.drained\n"
 	  ">\n"
 	  "< m1 drained {}\n"
@@ -199,12 +199,12 @@ static const struct script_row rows[] = {
 	  "< m1 drain {\"instance\":" INSTANCE("shop.web.0.d1", "draining") "}\n"
 	  "fails FAILED the instance is still not reported as draining after\n"
 	  "= resume" },
-	{ "a grace of hours is waited for piece by piece",
+	{ "a grace of hours ends before the held requests fail",
 	  { .manifest = WEB, .head = HEAD_LONG, .plan = STOP_FIRST },
 	  "enter start\n"
 	  "> m1 agentd.drain\n"
 	  "< m1 drain " STATE("shop.web.0.d1", "draining") "\n"
-	  "> m1 routed.drained {\"instances\":[\"shop.web.0.d1\"],\"wanted\":{\"generation\":1,\"intent\":5,\"facts\":7},\"wait_ms\":30000}\n"
+	  "> m1 routed.drained {\"instances\":[\"shop.web.0.d1\"],\"wanted\":{\"generation\":1,\"intent\":5,\"facts\":7},\"wait_ms\":20000,\"streams_ms\":2000}\n"
 	  "> m2 routed.drained\n"
 	  "< m2 drained {}\n"
 	  "< m1 drained {\"connections\":2}\n"

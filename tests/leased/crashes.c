@@ -71,8 +71,14 @@ static const struct script_row rows[] = {
 	  { .manifest = SHOP(SERVICE("web", READY(PERIOD))), .head = HEAD, .plan = STOP_FIRST },
 	  PAUSED LATER(9) RETRIES(3) LATER(9) RETRIES(6)
 	  "= start" },
-	{ "so does a candidate beside its old instance",
+	{ "a candidate beside its old instance is given up too",
 	  { .manifest = SHOP(SERVICE("web", READY(""))), .head = HEAD, .plan = PLAN(OVERLAP) },
+	  LOCKED LATER(2) RETRIES(2)
+	  "= start\n"
+	  LATER(6) RETRIES(4)
+	  "fails FAILED has exited 4 times" },
+	{ "unless it has a start_period",
+	  { .manifest = SHOP(SERVICE("web", READY(PERIOD))), .head = HEAD, .plan = PLAN(OVERLAP) },
 	  LOCKED LATER(9) RETRIES(3) LATER(9) RETRIES(6)
 	  "= start" },
 	{ "the third crash after readiness fails the deploy",

@@ -77,7 +77,9 @@ my @rows = (
 		qr/^x-forwarded-proto: http$/m, qr/^x-forwarded-host: one\.test$/m, '!', qr/^x-forwarded-prefix/m],
 	(map { ['7239 8.1', "$_ of the client is dropped", { host => 'one.test', headers => ["$_: 6.6.6.6"] }, 200, qr/^one$/m, '!', qr/6\.6\.6\.6/] }
 		qw(X-Forwarded-For X-Forwarded-Proto X-Forwarded-Host X-Forwarded-Port X-Forwarded-Ssl X-Forwarded-Prefix
-		X-Forwarded-Server X-Forwarded X-Original-Forwarded-For X-Real-IP X-Client-IP True-Client-IP CF-Connecting-IP Forwarded X-Original-URL Proxy X_Real_IP x-forwarded_for)),
+		X-Forwarded-Server X-Forwarded X-Original-Forwarded-For X-Real-IP X-Client-IP True-Client-IP CF-Connecting-IP Forwarded X-Original-URL Proxy X_Real_IP x-forwarded_for
+		X-Real_IP True_Client_IP CF_Connecting-IP X_Original_URL)),
+	['9110 5.1', 'another name with an underscore', { host => 'one.test', headers => ['api_key: k'] }, 200, qr/^api_key: k$/m],
 	['9110 7.6.1', 'a Connection that would remove a header behind the gateway',
 		"GET / HTTP/1.1\r\nHost: one.test\r\nConnection: close, X-Forwarded-For\r\n\r\n", 200,
 		qr/^x-forwarded-for: 127\.0\.0\.1$/m, '!', qr/^connection:.*forwarded/m],

@@ -65,11 +65,35 @@ static void try_row(const struct row *row, bool away)
 	end_world(&world);
 }
 
+static void try_unnamed(bool pull)
+{
+	_cleanup_free_ char *committed = image_id("web:1");
+	_cleanup_(manifest_freep) struct manifest *changed =
+		from_text(&manifest_schema,
+			  "{'namespace':'shop','services':{'web':{'image':'web:1','user':'1'}}}");
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	char *pulled[] = { pull ? "web" : NULL, NULL };
+	struct world world = { .n_machines = 0 };
+	struct plan_input input;
+
+	make_world(&world, "m1");
+	commit(&world, MANIFEST, "web.0@m1=ready");
+	add_build(world.probes[0], committed, committed, 1, 1);
+	input = input_of(&world, changed);
+	input.pull = pulled;
+	plan = plan_make(&input);
+	ok(streq(plan->slots[0].digest, pull ? NULL : committed), "no machine has the name: %s",
+	   pull ? "--pull resolves it" : "the committed image stays");
+	end_world(&world);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		try_row(&rows[i], false);
 		try_row(&rows[i], true);
 	}
+	try_unnamed(false);
+	try_unnamed(true);
 	return tap_done();
 }

@@ -1,4 +1,4 @@
-/* Tests the plans for services that have `replace_with` or `aliases`. */
+/* Tests the plans for services that have `replace_with`, `follow_addresses` or `aliases`. */
 #include "tests/lib/move-rows.h"
 
 #define WITH(name) ",'depends_on':['" name "'],'replace_with':['" name "']"
@@ -17,7 +17,29 @@ static void finish(struct world *world)
 	world->probes[0]->instances[0].finished = true;
 }
 
+#define FOLLOWS ",'depends_on':['app'],'follow_addresses':['app']"
+#define BEHIND(web, app) SHOP(SERVICE("web", web) "," SERVICE("app", app), "'data':{},'more':{}")
+#define PAUSES ",'update':'stop-first'"
+
+static void give_address(struct world *world)
+{
+	world->probes[1]->instances[0].address = xstrdup("10.101.2.2");
+}
+
 static const struct row rows[] = {
+	{ ROW("a kept address replaces no dependent", "m1; m2", BEHIND(FOLLOWS, PAUSES), RUNS,
+	      RESTART, "replace app.0 m2 stop-first\nneeds m1 m2"),
+	  .edit = give_address },
+	{ ROW("except for `replace_with`", "m1; m2", BEHIND(WITH("app"), PAUSES), RUNS, RESTART,
+	      "replace web.0 m1\nreplace app.0 m2 stop-first\nneeds m1 m2"),
+	  .edit = give_address },
+	{ ROW("an overlap changes the address", "m1; m2", BEHIND(FOLLOWS, ""), RUNS, RESTART,
+	      "replace web.0 m1\nreplace app.0 m2\nneeds m1 m2"),
+	  .edit = give_address },
+	{ ROW("so does other data", "m1; m2", BEHIND(FOLLOWS, PAUSES), RUNS,
+	      BEHIND(FOLLOWS, MOUNTS("more")),
+	      "replace web.0 m1\nreplace app.0 m2 stop-first\nvolume more m2 new\nneeds m1 m2"),
+	  .edit = give_address },
 	{ ROW("a job that has finished does not run again", "m1; m2",
 	      PAIR(",'may_finish':true", ""), RUNS, RESTART, "replace app.0 m2\nneeds m1 m2"),
 	  .edit = finish },

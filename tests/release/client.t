@@ -16,7 +16,7 @@ new() {
 }
 
 derived_keys() { # derived_keys old|new
-	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|sticky)"' | sort | xargs
+	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|follow_addresses|sticky)"' | sort -u | xargs
 }
 
 mkdir "$work/shop"
@@ -46,7 +46,9 @@ ok "the release's client finds no change" old plan
 lab_stop
 
 lab_start 'this tree starts' "$TESTED"
-ok 'it deploys the unchanged project' new deploy
+printf '    expose: [8080]\n    depends_on: [db]\n  db: {image: any, restart: always, stop_grace_period: 1s}\n' >>"$work/shop/compose.yaml"
+KEYS='check_from_image check_interval check_ports check_retries fail_fast follow_addresses sticky'
+ok 'it deploys the project, with a further service' new deploy
 is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
 while read -r command <&4; do
 	# shellcheck disable=SC2086 # the words of the command

@@ -448,6 +448,14 @@ static void line_expect(struct script *s, const char *line)
 	wrong(s, "expected > %s; sent: %s", line, all && all[0] ? all[0] : "nothing");
 }
 
+static void line_sent(struct script *s, const char *text, bool wanted)
+{
+	_cleanup_free_ char *all = strv_join(s->commands, "; ");
+
+	if ((strstr(all, text) != NULL) != wanted)
+		wrong(s, "sent: %s", all);
+}
+
 static void line_fenced(struct script *s, char *line)
 {
 	const char *machine = word(&line);
@@ -584,6 +592,8 @@ static void run_line(struct script *s, char *line)
 		line_lease(s, line);
 	else if (streq(kind, "members"))
 		line_members(s, line);
+	else if (streq(kind, "sent") || streq(kind, "unsent"))
+		line_sent(s, line, streq(kind, "sent"));
 	else if (streq(kind, "fenced"))
 		line_fenced(s, line);
 	else if (streq(kind, "unreached"))

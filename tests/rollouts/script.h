@@ -4,6 +4,7 @@
  *   enter PHASE            the rollout is put before this phase
  *   > COMMAND              the next command sent is this one (a prefix of its line is enough)
  *   >                      no further command was sent
+ *   sent TEXT              a further command contains the text; `unsent`: none does
  *   < MACHINE VERB JSON    the request is answered; `! MACHINE VERB CODE` it fails with this code
  *   read JSON…             the pending read returns this entry (`read` alone: none); the
  *                          subject is that of the read, the sequence comes first: `read 7 {…}`

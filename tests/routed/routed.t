@@ -137,6 +137,29 @@ like "$(drained 300 tcp.web.0.a)" '"connections": *1' 'drained counts what is le
 kill -USR1 "$holder"
 like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and waits until it has ended'
 
+# --- a pause does not wait for WebSockets and event streams
+start "$work/streams.log" perl -MIO::Socket::INET -e '
+	$l = IO::Socket::INET->new(Listen => 9, LocalAddr => shift, ReuseAddr => 1) or die;
+	%heads = (socket => "101 OK\r\nConnection: upgrade\r\nUpgrade: chat", events => "200 OK\r\nContent-Type: text/event-stream", file => "200 OK");
+	while (my $c = $l->accept) { push @open, $c; print $c "HTTP/1.1 $heads{$1}\r\n\r\n" if <$c> =~ m{ /(\w+)} }' "127.0.0.5:$app_port"
+streams=$started
+facts shop "$(fact_json shop.web.0.b shop ready 127.0.0.5)"
+applied >"$work/out"
+open_stream() { # open_stream PATH [HEADER…]
+	start "$work/$1.out" perl -MIO::Socket::INET -e '$| = 1; $s = IO::Socket::INET->new(shift) or die;
+		print $s map { "$_\r\n" } "GET /" . shift() . " HTTP/1.1", "Host: shop.example", @ARGV, ""; print while <$s>' "$gateway" "$@"
+	within 30 grep -q '^HTTP/1.1 [12]' "$work/$1.out" || bail "no stream: $(cat "$work/$1.out")"
+}
+drained_of_requests() { # drained_of_requests MS
+	bus "$bus_url" request ployz.v1.m1.routed.drained "{\"instances\":[\"shop.web.0.b\"],\"wait_ms\":$1,\"streams_ms\":1}" 25
+}
+open_stream socket 'Connection: upgrade' 'Upgrade: chat'
+open_stream events
+like "$(drained_of_requests 20000)" '"connections":2,"only_streams":true' 'the drain ends while only streams remain'
+open_stream file
+like "$(drained_of_requests 2500)" '"connections":3}' 'but not during a download'
+end_pid "$streams"
+
 # --- no instance is ready; requests are held during a stop-first update
 facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3)"
 applied >"$work/out"
