@@ -50,6 +50,8 @@
 #   make check-ui        drive the page of ployzctl ui in Chromium against three machines; SHOTS=DIR keeps pictures
 #   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
 #                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
+#   make check-versus    the last part of check-compose: take common projects through releases, restarts and a reboot under
+#                        Compose and under Ployz, and compare the failed requests; PROJECTS= selects some
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -144,7 +146,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-desk check-histories check-unattended \
 	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
-	check-edge check-regions nats-servers node feeds-image
+	check-edge check-regions check-versus nats-servers node feeds-image
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -482,6 +484,10 @@ screenshots: setup-browser
 check-compose: prepare-compose
 	@tests/setup/compose $(BUILD)/compose
 	@BUILD=$(BUILD) $(if $(CORPUS),tests/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/compose/*.t))
+	@$(if $(CORPUS)$(PROJECTS),:,BUILD=$(BUILD) tests/versus/run)
+
+check-versus: prepare-compose
+	@BUILD=$(BUILD) tests/versus/run
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: prepare-release

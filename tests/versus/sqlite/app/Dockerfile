@@ -1,0 +1,4 @@
+FROM versus-python:1
+WORKDIR /app
+COPY . .
+CMD ["python", "web.py"]
