@@ -1,0 +1,4 @@
+FROM versus-nginx:1
+COPY nginx.conf /etc/nginx/
+STOPSIGNAL SIGQUIT
+CMD ["nginx", "-g", "daemon off;"]
