@@ -103,8 +103,7 @@ static void adopt_fact(struct instance *fact, void *userdata)
 static void reconcile(struct control *control)
 {
 	if (!control->fact->job && control_job_is_replaced(control)) {
-		control_set_retiring(control);
-		control_command(control, EVENT_REMOVE, -1, NULL);
+		control_continue_retiring(control);
 		return;
 	}
 	if (control->container || control_is_busy(control) || control->order ||

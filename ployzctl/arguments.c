@@ -289,11 +289,11 @@ static int refuse_missing(const struct verb *verb)
 /* If `first` is set, the word directly follows the verb and may be a misspelt verb or a manifest
  * path given without -f. The error quotes only that word, because a later word may be the value of
  * a secret. */
-/* In `[--pull [SERVICE...]]`, the arguments need that option. */
+/* In `[--pull] [SERVICE]...`, the arguments need that option. */
 static bool lacks_option_for_words(const struct verb *verb, const struct command *command)
 {
 	for (const struct config_row *row = command->rows; row && row->key; row++) {
-		_cleanup_free_ char *form = xasprintf("[--%s [SERVICE", row->key);
+		_cleanup_free_ char *form = xasprintf("[--%s] [SERVICE]", row->key);
 
 		if (row->type == CONFIG_BOOL && strstr(verb->arguments, form))
 			return !*(const bool *)((const char *)command->options + row->offset);

@@ -51,7 +51,7 @@ const struct verb verbs[] = {
 	{ "deploy",
 	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
 	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v] "
-	  "[--pull [SERVICE...]]",
+	  "[--pull] [SERVICE]...",
 	  "Deploy a namespace and show its progress", verb_deploy, 0, SIZE_MAX, NULL,
 	  &options_deploy, VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
 	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--dry-run] [--why TEXT] [-v]",

@@ -1,5 +1,6 @@
 /* Build (pure): builds the routing table from a view. */
 #include "routed/table.h"
+#include "lib/model/restarted.h"
 
 #include "lib/model/path.h"
 #include "lib/model/pause.h"
@@ -89,7 +90,8 @@ static void add_servers(struct build *build, const struct head *head,
 			server->address = xstrdup(address);
 		server->port = fact ? port_of(fact, port) : port->port;
 		server->state = fact && !fact->finished ? (int)state_of(fact->state) : SERVER_DOWN;
-		server->awaited = fact && is_awaited(head, fact->state);
+		server->awaited =
+			fact && (is_awaited(head, fact->state) || instance_is_restarting(fact));
 	}
 	hold(backend);
 }

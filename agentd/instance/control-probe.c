@@ -1,5 +1,6 @@
 /* Control probe: probes an instance with its committed settings, and restarts one that hangs. */
 #include "agentd/agentd.h"
+#include "lib/model/restarted.h"
 
 /* Returns the reason of a probe, which may be NULL, with a quote in place of the command's output.
  */
@@ -95,6 +96,8 @@ static void on_probe(enum event event, const char *result, void *userdata)
 		control_verdict(control, EVENT_EXHAUSTED, reason);
 		return;
 	}
+	if (event == EVENT_EXHAUSTED && instance_is_restarting(control->fact))
+		facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY, reason, NULL);
 	if (control_event(control, event, reason) && event == EVENT_MISSED)
 		take_miss(control, result);
 }

@@ -1,7 +1,8 @@
 /* Control retire: lets a replaced instance finish its work after its deploy has ended.
  *
  * A snapshot must be able to pause it, which Podman refuses during a stop. There, agentd sends the
- * signal and waits for the exit itself. */
+ * signal and waits for the exit itself. It also only waits after its own restart, because some
+ * workers give up their task at a second signal. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
 
@@ -25,6 +26,27 @@ static void on_poll(void *userdata)
 
 	control->ending = false;
 	control_end(control);
+}
+
+static void begin_polls(struct control *control, uint64_t left_usec)
+{
+	control->retirement.poll = timer_new(control->agentd->daemon->loop, on_poll, control);
+	control->retirement.until_usec = boot_now_usec() + left_usec;
+}
+
+void control_continue_retiring(struct control *control)
+{
+	const uint64_t now_usec = time_now_usec();
+	uint64_t since_usec = 0;
+
+	if (control->service && control->fact->state == INSTANCE_DRAINING && control->fact->since &&
+	    time_parse(control->fact->since, &since_usec) == 0) {
+		begin_polls(control,
+			    MAX2(since_usec + control->service->stop_grace, now_usec) - now_usec);
+		control->retirement.signalled = true;
+	}
+	control_set_retiring(control);
+	control_command(control, EVENT_REMOVE, -1, NULL);
 }
 
 static void on_signalled(const struct engine_answer *answer, void *userdata)
@@ -58,6 +80,12 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 	control->request = NULL;
 	container_read(answer->json, control->agentd->config->network, &seen);
+	/* The engine starts a container with the policy `always` again after a reboot. */
+	if (seen.running && !streq(control->fact->started, seen.started_at)) {
+		free(control->fact->started);
+		control->fact->started = xstrdup(seen.started_at);
+		control->retirement.signalled = false;
+	}
 	if (answer->status == 404 || (engine_ok(answer) && !seen.running && !seen.paused)) {
 		control->retirement.until_usec = 0;
 		on_poll(control);
@@ -73,12 +101,10 @@ bool control_retire(struct control *control, uint64_t grace_usec)
 	struct retirement *retirement = &control->retirement;
 	_cleanup_free_ char *path = NULL;
 
-	if (!control->fact->retiring || !control->agentd->engine->podman)
+	if (!retirement->poll && control->fact->retiring && control->agentd->engine->podman)
+		begin_polls(control, grace_usec);
+	if (!retirement->poll)
 		return false;
-	if (!retirement->poll) {
-		retirement->poll = timer_new(control->agentd->daemon->loop, on_poll, control);
-		retirement->until_usec = boot_now_usec() + grace_usec;
-	}
 	if (!retirement->until_usec ||
 	    (boot_now_usec() >= retirement->until_usec && !control->frozen)) {
 		control->grace_ms = 0;

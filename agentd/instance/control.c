@@ -3,6 +3,7 @@
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 #include "agentd/output/kept.h"
+#include "lib/model/restarted.h"
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
@@ -199,12 +200,14 @@ bool control_event(struct control *control, enum event event, const char *reason
 	if (fact->finished && control->order && state == INSTANCE_READY &&
 	    (event == EVENT_ORDERED || event == EVENT_CREATED))
 		move.action = ACTION_CREATE;
+	if (fact->retiring && move.next == INSTANCE_DRAINING)
+		reason = "it is replaced, and may finish its work within its grace period";
 	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
 	if (move.next != state) {
 		/* The fact keeps the failure reason after the container has been removed. */
-		if (move.next == INSTANCE_GONE && !reason)
+		if (move.next == INSTANCE_GONE && !reason && !fact->retiring)
 			reason = fact->reason;
 		log_write(move.next == INSTANCE_FAILED ? LOG_WARNING : LOG_INFO, &about,
 			  "%s: %s → %s (%s)%s%s", fact->id, instance_state_names[state],
@@ -351,7 +354,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 	    control->service->ready && control->service->ready->restart)
 		return control_event(control, EVENT_STARTED, NULL);
 	if (new_process)
-		return control_event(control, EVENT_RESTARTED, "its process was restarted");
+		return control_event(control, EVENT_RESTARTED, REASON_RESTARTED);
 	if (!control->prober &&
 	    (state == INSTANCE_STARTING || state == INSTANCE_READY || state == INSTANCE_UNREADY))
 		control_probe(control);
@@ -377,6 +380,19 @@ static bool predates_boot(const char *time)
 	return time && time_parse(time, &usec) == 0 && usec + boot_now_usec() < time_now_usec();
 }
 
+static void finish(struct control *control, int64_t exit_code)
+{
+	struct instance *fact = control->fact;
+
+	control_set_finished(control, true);
+	if (!exit_code)
+		return;
+	fact->exit_code = exit_code;
+	free(fact->reason);
+	fact->reason = xasprintf("its process exited with %lld, which a rollback has accepted",
+				 (long long)exit_code);
+}
+
 static bool apply_ended(struct control *control, const struct container_seen *seen)
 {
 	bool confirmed = control->restart_due && control->confirming;
@@ -393,8 +409,7 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 	if (control_is_finishing(control, seen->exit_code)) {
 		if (!confirmed)
 			return control_died(control, seen->exit_code);
-		control_set_finished(control, true);
-		control->fact->exit_code = seen->exit_code;
+		finish(control, seen->exit_code);
 		return true;
 	}
 	if (due && (!seen->engine_restarts || (left && may_finish))) {

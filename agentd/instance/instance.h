@@ -300,6 +300,8 @@ void control_set_finished(struct control *control, bool finished);
 /* --- control-retire.c: a replaced instance that takes long to stop */
 /* Marks the instance, so that its removal continues after a restart of agentd or the machine. */
 void control_set_retiring(struct control *control);
+/* Continues that removal. It may free the control. */
+void control_continue_retiring(struct control *control);
 /* Returns true if the request to stop the container has to wait; control_end() is then called
  * again. */
 bool control_retire(struct control *control, uint64_t grace_usec);

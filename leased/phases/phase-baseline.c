@@ -1,11 +1,17 @@
 /* The `baseline` phase: tests the ports of one old instance of each service. The new instances must
  * pass the tests that it passes, because a probe inside a container does not show that clients can
- * reach it. */
+ * reach it. The `compare` phase: repeats the tests of the kept services that use a new instance. */
 #include "leased/phases/phases.h"
+
+static const char *tested_instance(const struct candidate *c)
+{
+	return c->slot->old ?: c->slot->instance;
+}
 
 static bool is_tested_on(const struct candidate *c, const struct participant *p)
 {
-	return c->expected && streq(candidate_old_machine(c), p->machine);
+	return c->expected && streq(candidate_old_machine(c), p->machine) &&
+	       (c->rollout->phase == PHASE_BASELINE || c->action == SLOT_KEEP);
 }
 
 /* Sends nothing to a machine without tests. */
@@ -19,7 +25,7 @@ static void ask(struct rollout *r, struct participant *p)
 
 		for (size_t j = 0; is_tested_on(c, p) && j < c->expected->count; j++)
 			*array_add(checks->items, checks->count) = (struct port_check){
-				.instance = xstrdup(c->slot->old),
+				.instance = xstrdup(tested_instance(c)),
 				.port = answers_old_port(r, c, c->expected->items[j].port),
 				.host = xstrdup(c->expected->items[j].host),
 			};
@@ -36,7 +42,7 @@ static const struct port_check *result_of(const struct rollout *r, const struct 
 		rollout_participant(r, candidate_old_machine(c))->rpc.answer;
 
 	for (size_t i = 0; probed->ports && i < probed->ports->count; i++)
-		if (streq(probed->ports->items[i].instance, c->slot->old) &&
+		if (streq(probed->ports->items[i].instance, tested_instance(c)) &&
 		    probed->ports->items[i].port == port)
 			return &probed->ports->items[i];
 	return NULL;
@@ -71,27 +77,37 @@ static void take_results(struct rollout *r)
 {
 	struct map passed = MAP_INIT; /* by service */
 
-	for (size_t i = 0; i < r->n_candidates; i++)
-		if (r->candidates[i]->expected)
-			map_put(&passed, r->candidates[i]->slot->service,
-				take_passed(r, r->candidates[i]));
-	for (size_t i = 0; i < r->n_candidates; i++)
-		r->candidates[i]->expected = codec_copy(
-			&port_checks_schema, map_get(&passed, r->candidates[i]->slot->service));
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		if (c->expected && c->action == SLOT_KEEP)
+			c->expected = take_passed(r, c);
+		else if (c->expected)
+			map_put(&passed, c->slot->service, take_passed(r, c));
+	}
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		if (c->action != SLOT_KEEP)
+			c->expected =
+				codec_copy(&port_checks_schema, map_get(&passed, c->slot->service));
+	}
 	map_clear(&passed, free_checks);
 }
 
-static void choose_instances(struct rollout *r, enum instance_state state, struct map *chosen)
+static void choose_instances(struct rollout *r, enum slot_action action, enum instance_state state,
+			     struct map *chosen)
 {
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *c = r->candidates[i];
 		const struct slot *slot = NULL;
 		const struct instance *old = NULL;
 
-		if (c->action != SLOT_REPLACE || c->service->once ||
-		    map_get(chosen, c->service->name))
+		if (c->action != (int)action || c->service->once ||
+		    map_get(chosen, c->service->name) ||
+		    (action == SLOT_KEEP && (c->slot->stays || !answers_upstream(r, c))))
 			continue;
-		slot = head_instance(r->base, c->slot->old, NULL);
+		slot = head_instance(r->base, tested_instance(c), NULL);
 		old = slot ? participants_instance(r, slot) : NULL;
 		if (!old || old->state != (int)state || old->finished)
 			continue;
@@ -108,14 +124,15 @@ enum phase_result phase_baseline_start(struct rollout *r)
 	if (r->nothing || !r->manifest || !r->base || !r->plan->continuity ||
 	    r->request->no_port_check || r->request->n_fills)
 		return PHASE_DONE;
-	choose_instances(r, INSTANCE_READY, &chosen);
-	choose_instances(r, INSTANCE_UNREADY, &chosen);
+	choose_instances(r, SLOT_REPLACE, INSTANCE_READY, &chosen);
+	choose_instances(r, SLOT_REPLACE, INSTANCE_UNREADY, &chosen);
+	choose_instances(r, SLOT_KEEP, INSTANCE_READY, &chosen);
 	for (size_t i = 0; i < r->n_participants; i++)
 		ask(r, r->participants[i]);
 	return phase_baseline_poll(r);
 }
 
-enum phase_result phase_baseline_poll(struct rollout *r)
+static enum phase_result poll_answers(struct rollout *r)
 {
 	bool all = true;
 
@@ -130,8 +147,58 @@ enum phase_result phase_baseline_poll(struct rollout *r)
 			ask(r, p);
 		all = false;
 	}
-	if (!all)
-		return PHASE_WAIT;
-	take_results(r);
-	return PHASE_DONE;
+	return all ? PHASE_DONE : PHASE_WAIT;
+}
+
+enum phase_result phase_baseline_poll(struct rollout *r)
+{
+	const enum phase_result result = poll_answers(r);
+
+	if (result == PHASE_DONE)
+		take_results(r);
+	return result;
+}
+
+/* --- compare */
+
+static const struct port_check *failed_page(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; i < c->expected->count; i++) {
+		const struct port_check *result =
+			result_of(r, c, answers_old_port(r, c, c->expected->items[i].port));
+
+		if (result && result->host && !port_check_has_page(result))
+			return result;
+	}
+	return NULL;
+}
+
+enum phase_result phase_compare_start(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_participants; i++)
+		ask(r, r->participants[i]);
+	return phase_compare_poll(r);
+}
+
+enum phase_result phase_compare_poll(struct rollout *r)
+{
+	enum phase_result result = poll_answers(r);
+	bool all = true;
+
+	if (result != PHASE_DONE)
+		return result;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		if (!c->expected || c->action != SLOT_KEEP)
+			continue;
+		result = answers_take_page(r, c, failed_page(r, c));
+		if (result == PHASE_FAILED)
+			return result;
+		all &= result == PHASE_DONE;
+	}
+	for (size_t i = 0; !all && i < r->n_participants; i++)
+		if (rpc_is_due(&r->participants[i]->rpc, r->now_usec, false))
+			ask(r, r->participants[i]);
+	return all ? PHASE_DONE : PHASE_WAIT;
 }

@@ -42,11 +42,31 @@ static bool measures(struct rollout *r)
 	return true;
 }
 
+/* Returns true if a replaced instance that is still stopping mounts one of the listed copies. */
+static bool await_user(struct rollout *r, struct leftover *left)
+{
+	const struct volume_listed *listed = rollout_participant(r, left->machine)->rpc.answer;
+
+	for (size_t i = 0; listed && i < listed->n_copies; i++) {
+		if (!strv_contains(listed->copies[i].users, left->instance))
+			continue;
+		left->retiring = false;
+		r->removal = removal_new(r);
+		removal_await(r->removal, left, listed->copies[i].volume);
+		return true;
+	}
+	return false;
+}
+
 enum phase_result phase_survey_poll(struct rollout *r)
 {
 	_cleanup_(release_freep) struct release *release = NULL;
 	enum phase_result result;
 
+	if (r->removal) {
+		result = phase_await_poll(r);
+		return result == PHASE_DONE ? phase_survey_start(r) : result;
+	}
 	if (has_release(r) && r->read.state == RPC_IDLE) {
 		r->read.state = RPC_WAITING;
 		r->ops->read_at(&r->read, STREAM_MANIFESTS, (uint64_t)r->head->release);
@@ -56,6 +76,9 @@ enum phase_result phase_survey_poll(struct rollout *r)
 		return result;
 	for (size_t i = 0; i < r->n_participants; i++)
 		if (rpc_await(&r->participants[i]->rpc))
+			return PHASE_WAIT;
+	for (size_t i = 0; change_commits(r) && i < r->n_leftovers; i++)
+		if (r->leftovers[i].retiring && await_user(r, &r->leftovers[i]))
 			return PHASE_WAIT;
 	if (measures(r))
 		return PHASE_WAIT;

@@ -72,6 +72,10 @@ enum phase_result phase_clean_start(struct rollout *r)
 	for (size_t i = 0; i < n; i++) {
 		if (strv_contains(r->omitted, targets[i].machine))
 			continue;
+		if (!removal_may_leave(r) && targets[i].grace_usec > DEFAULT_GRACE_USEC)
+			rollout_note(r, "%s has up to %llu s to finish its work",
+				     targets[i].instance,
+				     (unsigned long long)(targets[i].grace_usec / 1000000));
 		report_draining(r, &targets[i]);
 		removal_add(r->removal, targets[i].machine, targets[i].instance,
 			    targets[i].grace_usec, targets[i].drain_usec);

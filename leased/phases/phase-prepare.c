@@ -232,6 +232,27 @@ static bool keep_dependents(struct rollout *r)
 	return any;
 }
 
+/* A revision without a change would make the next rollback do nothing. */
+static void drop_if_unchanged(struct rollout *r)
+{
+	_cleanup_free_ char *hash = manifest_hash(r->manifest);
+	size_t committed = 0;
+
+	if (!r->base || !r->plan->compared || r->plan->differences.count ||
+	    !streq(hash, r->base->hash))
+		return;
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (r->candidates[i]->action != SLOT_KEEP)
+			return;
+	for (size_t i = 0; i < r->base->n_services; i++)
+		committed += r->base->services[i].n_slots;
+	if (committed != r->n_candidates)
+		return;
+	r->plan->changes = false;
+	moves_clear(r);
+	planning_unchanged(r);
+}
+
 static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
 {
 	const char *digest = prepared->digest;
@@ -359,5 +380,7 @@ enum phase_result phase_prepare_poll(struct rollout *r)
 	}
 	while (all && r->request->pull && keep_dependents(r))
 		continue;
+	if (all && r->request->pull)
+		drop_if_unchanged(r);
 	return all ? PHASE_DONE : PHASE_WAIT;
 }

@@ -36,12 +36,13 @@ static void remove_writer(struct rollout *r, const struct leftover *left)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		if (!is_in_the_way(r, left, r->candidates[i]))
 			continue;
-		rollout_note(r, "removing %s first, because it can write to a volume of service %s",
+		rollout_note(r, "%s %s first, because it can write to a volume of service %s",
+			     left->retiring ? "waiting for the last task of" : "removing",
 			     left->instance, r->candidates[i]->service->name);
 		if (!r->removal)
 			r->removal = removal_new(r);
 		removal_add(r->removal, left->machine, left->instance,
-			    rollout_grace(r, left->service), 0);
+			    left->retiring ? UINT64_MAX : rollout_grace(r, left->service), 0);
 		return;
 	}
 }

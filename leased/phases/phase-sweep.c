@@ -65,6 +65,9 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		.image_data = listed && listed->image_data.count,
 		.retiring = listed && listed->retiring,
 	};
+	if (listed && listed->retiring && streq(r->request->verb, "sweep"))
+		rollout_note(r, "%s is finishing its work on machine %s, and is then removed",
+			     instance, machine);
 	for (size_t i = 0; listed && i < listed->image_data.count; i++)
 		rollout_note(r,
 			     "warning: %s leaves the data in its image's VOLUME on machine %s, as "
@@ -105,16 +108,6 @@ static void sort(struct rollout *r, const struct participant *p)
 			     instance->deploy ? instance->deploy : "(unknown)", p->machine);
 		removal_add(r->removal, p->machine, instance->id, UINT64_MAX, 0);
 	}
-}
-
-/* A change of volumes has no plan, so it does not wait in the `await` phase. */
-static void await_writer(struct rollout *r, const struct leftover *left)
-{
-	for (char **volume = left->writes; left->retiring && volume && *volume; volume++)
-		if (strv_contains(r->request->change->volumes, *volume)) {
-			removal_await(r->removal, left, *volume);
-			return;
-		}
 }
 
 enum phase_result phase_sweep_start(struct rollout *r)
@@ -170,8 +163,6 @@ enum phase_result phase_sweep_poll(struct rollout *r)
 		for (size_t i = 0; i < r->n_participants; i++)
 			sort(r, r->participants[i]);
 		add_unlisted(r);
-		for (size_t i = 0; change_commits(r) && i < r->n_leftovers; i++)
-			await_writer(r, &r->leftovers[i]);
 	}
 	result = removal_poll(r->removal, &failure);
 	if (result == PHASE_LOST)

@@ -64,6 +64,7 @@ PHASE(phase_seal);
 PHASE(phase_transfer);
 PHASE(phase_digest);
 PHASE(phase_start);
+PHASE(phase_compare);
 PHASE(phase_manifest);
 PHASE(phase_evidence);
 PHASE(phase_query);

@@ -100,11 +100,17 @@ static void add_ports(struct port_checks *checks, const struct service *service)
 			add(checks, number, is_web_port(number) ? ANY_HOST : NULL);
 }
 
+static bool has_probe(const struct service *service)
+{
+	const struct ready *ready = service->ready;
+
+	return ready && (ready->http || ready->tcp || ready->exec || ready->running);
+}
+
 struct port_checks *answers_list(const struct rollout *r, const struct candidate *c)
 {
 	_cleanup_(port_checks_freep) struct port_checks *checks = codec_new(&port_checks_schema);
-	const struct ready *ready = c->service->ready;
-	const bool probed = ready && (ready->http || ready->tcp || ready->exec || ready->running);
+	const bool probed = has_probe(c->service);
 
 	add_ports(checks, c->service);
 	for (size_t i = 0; (probed || !answers_may_be_waived(r)) && i < checks->count; i++)
@@ -147,6 +153,9 @@ static void show(struct rollout *r, const struct candidate *c, const char *text)
 				     .instance = c->instance,
 				     .message = message };
 
+	if (c->shown_miss &&
+	    (streq(text, c->shown_miss) || r->now_usec - c->shown_usec < SHOW_AGAIN_USEC))
+		return;
 	r->ops->progress(r, &progress);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *replica = r->candidates[i];
@@ -159,24 +168,69 @@ static void show(struct rollout *r, const struct candidate *c, const char *text)
 	}
 }
 
+/* Returns whether the error page has lasted for too long. */
+static bool take_error(const struct rollout *r, struct candidate *c, bool error)
+{
+	if (!error)
+		c->error_usec = 0;
+	else if (!c->error_usec)
+		c->error_usec = r->now_usec;
+	return error && r->now_usec - c->error_usec >= ERROR_USEC;
+}
+
 enum phase_result answers_take_miss(struct rollout *r, struct candidate *c,
 				    const struct probe_miss *miss)
 {
-	if (miss && r->now_usec - c->ran_usec >= SHOW_FIRST_USEC &&
-	    !streq(miss->text, c->shown_miss) &&
-	    (!c->shown_miss || r->now_usec - c->shown_usec >= SHOW_AGAIN_USEC))
-		show(r, c, miss->text);
 	c->error_page = miss && miss->status == ERROR_STATUS;
-	if (!miss || !c->error_page || crashes_are_excused(r, c)) {
-		c->error_usec = 0;
-		return PHASE_WAIT;
-	}
-	if (!c->error_usec)
-		c->error_usec = r->now_usec;
-	if (r->now_usec - c->error_usec < ERROR_USEC)
+	if (miss && r->now_usec - c->ran_usec >= SHOW_FIRST_USEC)
+		show(r, c, miss->text);
+	if (!take_error(r, c, c->error_page && !crashes_are_excused(r, c)) || !miss)
 		return PHASE_WAIT;
 	return rollout_failf(r, FAILURE_FAILED, NEXT_PORT_CHECK,
 			     "cannot start service %s, slot %lld on machine %s: %s",
 			     c->service->name, (long long)c->slot->slot, c->slot->machine,
 			     miss->text);
+}
+
+/* --- a kept proxy, whose page shows whether the application behind it works */
+
+const struct candidate *answers_upstream(const struct rollout *r, const struct candidate *c)
+{
+	if (!c->service->follow_addresses || has_probe(c->service) || !answers_may_be_waived(r))
+		return NULL;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (other->action == SLOT_REPLACE && other->slot->keeps_address &&
+		    service_follows(c->service, other->service->name))
+			return other;
+	}
+	return NULL;
+}
+
+enum phase_result answers_take_page(struct rollout *r, struct candidate *c,
+				    const struct port_check *failed)
+{
+	const struct candidate *upstream = answers_upstream(r, c);
+	_cleanup_free_ char *text = NULL;
+	const bool lasts = take_error(r, c,
+				      failed && failed->status == ERROR_STATUS &&
+					      !crashes_are_excused(r, upstream));
+
+	if (!failed)
+		return PHASE_DONE;
+	if (failed->status)
+		text = xasprintf("now answers GET / on port %lld with status %lld",
+				 (long long)failed->port, (long long)failed->status);
+	else
+		text = xasprintf("no longer answers GET / on port %lld", (long long)failed->port);
+	if (r->now_usec - r->phase_usec >= SHOW_FIRST_USEC)
+		show(r, c, text);
+	if (!lasts && r->now_usec - r->phase_usec < candidate_ready_usec(upstream))
+		return PHASE_WAIT;
+	return rollout_failf(r, FAILURE_FAILED,
+			     NEXT_PORT_CHECK "; if that service does not reconnect, restart it, "
+					     "and write `restart: true` under its `depends_on`",
+			     "cannot replace service %s: service %s, which uses it, %s",
+			     upstream->service->name, c->service->name, text);
 }

@@ -173,7 +173,7 @@ static const char *hint_for(const struct rollout *r, const struct candidate *c,
 	if (instance->ended && instance->reason && str_starts(instance->reason, instance->ended))
 		return NEXT_CRASH;
 	if (answer->miss && answer->miss->expected && answers_may_be_waived(r))
-		return NEXT_PORT_CHECK;
+		return answer->miss->status ? NEXT_PORT_CHECK : NEXT_LISTEN;
 	if (instance->state == INSTANCE_FAILED && c->state != CANDIDATE_READY &&
 	    has_missed_deadline(r, c))
 		return NEXT_DEADLINE;
@@ -440,6 +440,25 @@ enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
 	return c->state >= CANDIDATE_STOPPED ? PHASE_DONE : result;
 }
 
+static bool stops_early(const struct rollout *r, const struct candidate *c, bool moved)
+{
+	return (c->quiet || c->slow) && (moved ? moves_concern(r, c->service) : c->late);
+}
+
+/* A slow service may be the database that a worker needs to finish its task. */
+static bool is_still_needed(const struct rollout *r, const struct candidate *c, bool moved)
+{
+	for (size_t i = 0; c->slow && c->state == CANDIDATE_WAITING && i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (stops_early(r, other, moved) && candidate_stops_first(other) &&
+		    other->state < CANDIDATE_STOPPED &&
+		    (other->quiet || strv_contains(other->service->depends_on, c->service->name)))
+			return true;
+	}
+	return false;
+}
+
 enum phase_result candidates_stop_quiet(struct rollout *r, bool moved)
 {
 	enum phase_result all = PHASE_DONE;
@@ -448,10 +467,10 @@ enum phase_result candidates_stop_quiet(struct rollout *r, bool moved)
 		struct candidate *c = r->candidates[i];
 		enum phase_result result;
 
-		if (!(c->quiet || c->slow) || !(moved ? moves_concern(r, c->service) : c->late))
+		if (!stops_early(r, c, moved))
 			continue;
 		c->awaited = true;
-		result = candidate_stop_old(r, c);
+		result = is_still_needed(r, c, moved) ? PHASE_WAIT : candidate_stop_old(r, c);
 		if (result == PHASE_WAIT)
 			all = result;
 		else if (result != PHASE_DONE)

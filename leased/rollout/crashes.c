@@ -221,8 +221,9 @@ static bool is_unprobed_release(const struct rollout *r, const struct candidate 
 	struct ready ready;
 
 	service_ready(c->service, &ready);
-	return ready.fail_fast && ready.running && !c->service->ready->running && c->old_runs &&
-	       !c->old_finished && !c->finished && !rollout_redeploys(r);
+	return (ready.fail_fast || (c->service->may_finish && ready.image)) && ready.running &&
+	       !c->service->ready->running && c->old_runs && !c->old_finished && !c->finished &&
+	       !rollout_redeploys(r);
 }
 
 bool crashes_observe(const struct rollout *r, const struct candidate *c)

@@ -108,6 +108,9 @@ bool crashes_are_excused(const struct rollout *r, const struct candidate *c);
 /* --- answers.c (pure) */
 #define NEXT_PORT_CHECK \
 	"if that is intended, as for a maintenance page, repeat the command with --no-port-check"
+#define NEXT_LISTEN                                                                                \
+	"have it listen on 0.0.0.0, or, if the port is no longer needed, repeat the command with " \
+	"--no-port-check"
 /* Whether the command has the option --no-port-check. */
 bool answers_may_be_waived(const struct rollout *r);
 /* Whether a route of the service is known to carry HTTP. */
@@ -120,6 +123,11 @@ int64_t answers_old_port(const struct rollout *r, const struct candidate *c, int
  * otherwise PHASE_WAIT. `miss` may be NULL. */
 enum phase_result answers_take_miss(struct rollout *r, struct candidate *c,
 				    const struct probe_miss *miss);
+/* Returns a new instance that the kept candidate reaches at the address of an old one, or NULL. */
+const struct candidate *answers_upstream(const struct rollout *r, const struct candidate *c);
+/* Judges the page of such a candidate. `failed` is a test that it has passed before, or NULL. */
+enum phase_result answers_take_page(struct rollout *r, struct candidate *c,
+				    const struct port_check *failed);
 
 /* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,

@@ -2,7 +2,6 @@
  * are ready and before its candidates start. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/descent.h"
 #include "lib/model/refit.h"
 
 #define SHORT_RUN_USEC (10 * 1000000ULL)
@@ -85,6 +84,20 @@ static bool is_needed(const struct rollout *r, const struct service *service)
 	return false;
 }
 
+/* A deploy takes its snapshot before its commands run, so a return to that snapshot undoes them. */
+static bool undoes(const struct gap *gap, int64_t epoch)
+{
+	return gap && epoch >= gap->after && epoch < gap->before;
+}
+
+static bool lacks_writes_of(const struct head_volume *record, int64_t epoch)
+{
+	for (size_t i = 0; i < record->n_gaps; i++)
+		if (undoes(&record->gaps[i], epoch))
+			return true;
+	return undoes(record->rewound, epoch);
+}
+
 /* Whether this is a rollback on the data on which that revision's commands have succeeded. A tool
  * for migrations may refuse the later schema, although the revision works with it. */
 static bool has_succeeded_before(const struct rollout *r)
@@ -96,10 +109,8 @@ static bool has_succeeded_before(const struct rollout *r)
 		const struct head_volume *record =
 			head_volume(r->base, volume->name, volume->from ?: volume->machine);
 
-		if (refit_starts_empty(volume) ||
-		    (record && record->mode != VOLUME_SHARED &&
-		     descent_of_epoch(record, MAX2(r->release_epoch, (int64_t)1)) ==
-			     DESCENT_EARLIER))
+		if (refit_starts_empty(volume) || (record && record->mode != VOLUME_SHARED &&
+						   lacks_writes_of(record, r->release_epoch)))
 			return false;
 	}
 	return true;

@@ -164,6 +164,7 @@ enum phase {
 	PHASE_TRANSFER, /* send the final pass */
 	PHASE_DIGEST,	/* have both machines confirm each volume */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
+	PHASE_COMPARE,	/* test the pages of the kept services that use a new instance */
 	PHASE_MANIFEST, /* store the release that the commit refers to */
 	PHASE_EVIDENCE, /* store the record of each move */
 	PHASE_QUERY,	/* check every candidate once more */

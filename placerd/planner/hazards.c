@@ -251,22 +251,42 @@ static bool writes_same_data(const struct placing *placing, const struct plan_sl
 
 bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row)
 {
-	const struct plan *plan = placing->planning->plan;
 	const struct service *service = placing->service;
 	const struct instance *old = old_of(placing->planning, row);
 
-	if (!plan->continuity || row->update != UPDATE_STOP_FIRST || row->from || !old ||
-	    !old->address || !instance_holds_address(old) || old->finished || !placing->before)
+	if (row->update != UPDATE_STOP_FIRST || row->from || !old || !old->address ||
+	    !instance_holds_address(old) || old->finished || !placing->before)
 		return false;
 	/* The packet filter has one set of rules for an address. */
-	if (!service_has_address(service) || service->network != placing->before->network ||
-	    service->once || service->schedule)
-		return false;
-	/* Any new instance can pass a write on to a new copy, which a failed deploy discards. */
+	return service_has_address(service) && service->network == placing->before->network &&
+	       !service->once && !service->schedule;
+}
+
+static bool starts_on_other_data(const struct placing *placing, const struct plan_slot *row)
+{
+	if (placing->before && row->old && !row->from)
+		return !writes_same_data(placing, row);
+	if (placing->before && !row->from)
+		return !has_writable_mounts_of(placing->before, placing->service);
+	return !has_writable_mounts_of(&(struct service){ 0 }, placing->service);
+}
+
+/* Any new instance can pass a write on to another one, whose data a failed deploy would give up. */
+bool hazards_change_data(const struct planning *planning)
+{
+	const struct plan *plan = planning->plan;
+
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		if (plan->volumes[i].from || plan->volumes[i].fill)
-			return false;
-	return writes_same_data(placing, row);
+			return true;
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *row = &plan->slots[i];
+
+		if ((row->action == SLOT_START || row->action == SLOT_REPLACE) &&
+		    starts_on_other_data(plan_placing(planning, row->service), row))
+			return true;
+	}
+	return false;
 }
 
 void hazards_plan(const struct placing *placing)

@@ -306,7 +306,8 @@ void local_warn_apart(struct planning *planning);
 
 /* Adds warnings, and marks the removals that must stop first. Call it after placing all slots. */
 void hazards_plan(const struct placing *placing);
-/* Whether the row's new instance may take the old one's address, and so its clients, at once. */
+bool hazards_change_data(const struct planning *planning); /* an instance gets other data */
+/* If not, whether the row's new instance may take the old one's address, and so its clients. */
 bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row);
 
 /* --- renewal.c */
@@ -384,8 +385,7 @@ void jobs_plan(struct planning *planning);
 /* Returns why the slot stays on its unavailable machine, or NULL if it may start elsewhere. Unless
  * `ret_hint` is NULL, it receives the next step. The caller owns both. */
 char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint);
-/* Refuses a plan that replaces or gives up a slot that must stay. Call it after placing all slots.
- */
+/* Refuses a plan that replaces or gives up a slot that must stay. Call it after all placing. */
 void held_check(struct planning *planning);
 
 /* --- stuck.c */

@@ -436,7 +436,6 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	host_unclaim(host, plan->ns, placing->service);
 	if (replace_here(placing, host, slot, host_instance(host, slot->instance), why)) {
 		plan->slots[at] = plan->slots[--plan->n_slots];
-		plan->slots[at].keeps_address = hazards_allow_address(placing, &plan->slots[at]);
 		/* A drain must still report the slot that it cannot move. */
 		if (!down) {
 			plan->slots[at].stays = steal(kept.stays);
@@ -454,20 +453,27 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	placing->tolerated = NULL;
 }
 
+static void keep_addresses(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].action == SLOT_REPLACE &&
+		    streq(plan->slots[i].service, placing->service->name))
+			plan->slots[i].keeps_address =
+				hazards_allow_address(placing, &plan->slots[i]);
+}
+
 /* A replacement can cause further ones, so the search repeats. */
 void slots_replace_with(struct planning *planning)
 {
 	_cleanup_free_ bool *done = xcalloc(planning->n_placings + 1, sizeof(*done));
 	const struct plan *plan = planning->plan;
 	bool found = planning->input->head && !plan->n_refusals;
+	const bool same_data = found && plan->continuity && !hazards_change_data(planning);
 
-	for (size_t i = 0; found && i < plan->n_slots; i++) {
-		struct plan_slot *row = &plan->slots[i];
-
-		row->keeps_address =
-			row->action == SLOT_REPLACE &&
-			hazards_allow_address(plan_placing(planning, row->service), row);
-	}
+	for (size_t i = 0; same_data && i < planning->n_placings; i++)
+		keep_addresses(&planning->placings[i]);
 	while (found) {
 		found = false;
 		for (size_t i = 0; i < planning->n_placings; i++) {
@@ -484,6 +490,8 @@ void slots_replace_with(struct planning *planning)
 				if (plan->slots[j].action == SLOT_KEEP &&
 				    streq(plan->slots[j].service, placing->service->name))
 					replace_kept(placing, j, other);
+			if (same_data)
+				keep_addresses(placing);
 		}
 	}
 }

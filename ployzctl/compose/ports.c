@@ -133,6 +133,22 @@ static const struct node *first_publisher(const struct compose_service *s, const
 	return s->from;
 }
 
+/* `routes` takes the place of all translated routes, so the remedy has that of port 80 too. */
+static const char *proxy_protocol_remedy(const struct compose_service *s, const struct node *port)
+{
+	const char *plain = "";
+
+	NODE_EACH (other, node_get(s->from, "ports"))
+		if (streq(compose_text(other, "published"), "80") && compose_text(other, "target"))
+			plain = compose_print(s->compose, "{http: {port: %s}}, ",
+					      compose_text(other, "target"));
+	return compose_print(
+		s->compose,
+		"have the service accept the PROXY protocol, and write `" COMPOSE_OWN
+		": {routes: [%s{http: {port: %s, tls: passthrough, proxy_protocol: true}}]}`",
+		plain, compose_text(port, "target"));
+}
+
 static void warn_hidden_visitors(const struct compose_service *s, const struct node *port,
 				 bool secure)
 {
@@ -140,8 +156,7 @@ static void warn_hidden_visitors(const struct compose_service *s, const struct n
 		     "on port %s, every visitor has the gateway's private address, so a rule such "
 		     "as `allow 10.0.0.0/8` admits everyone; %s",
 		     secure ? "443" : "80",
-		     secure ? "give the route `proxy_protocol: true` under " COMPOSE_OWN
-			      ", and have the service accept that protocol"
+		     secure ? proxy_protocol_remedy(s, port)
 			    : "have the service take the address from X-Forwarded-For");
 }
 

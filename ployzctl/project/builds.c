@@ -126,10 +126,12 @@ int builds_choose_pulls(struct project *project, char *const *names)
 		const struct service *service = manifest_service(project->manifest, name);
 
 		if (!service)
-			return session_refuse(FAILURE_INVALID, "correct the name",
-					      "cannot pull the image of service '%.80s': the file "
-					      "has no such service",
-					      *names);
+			return session_refuse(
+				FAILURE_INVALID,
+				"write its name as in the file, or only --pull for all services",
+				"cannot pull the image of service '%.80s': the file "
+				"has no such service",
+				*names);
 		if (!choose_pull(project, service))
 			return session_refuse(FAILURE_INVALID, "leave out that service",
 					      "cannot pull the image of service %s: %s is local, "

@@ -19,6 +19,26 @@ const struct verb_options options_volume_rm = { rm_rows, sizeof(struct rm_option
 
 /* --- rm */
 
+/* Whether only replaced instances that are still stopping mount the copy. leased waits for those.
+ * If the facts cannot be read, the refusal stands. */
+static bool is_being_released(struct ployzctl *ctl, const struct inventory_item *item)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_INSTANCES, item->machine, item->ns);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(instances_freep) struct instances *facts = NULL;
+
+	if (await_entry(ctl, STREAM_FACTS, subject, 0, &instances_schema, &facts, &failure) < 0 ||
+	    !facts)
+		return false;
+	for (char **user = item->copy->users; *user; user++) {
+		const struct instance *instance = instances_find(facts, *user);
+
+		if (!instance || !instance->retiring)
+			return false;
+	}
+	return true;
+}
+
 /* leased refuses the same under its lease; this check comes before the question. */
 static int refuse_mounted(const struct deletion *deletion, const char *what)
 {
@@ -26,7 +46,8 @@ static int refuse_mounted(const struct deletion *deletion, const char *what)
 		const struct inventory_item *item = deletion->targets[i];
 		_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
-		if (volume_copy_check_unused(item->copy, item->head, item->machine, &why) < 0)
+		if (volume_copy_check_unused(item->copy, item->head, item->machine, &why) < 0 &&
+		    !is_being_released(deletion->ctl, item))
 			return session_refuse(FAILURE_REFUSED, why.hint, "cannot %s: %s", what,
 					      why.message);
 	}

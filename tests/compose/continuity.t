@@ -82,6 +82,16 @@ for name in docker podman; do
 	wait "$started"
 	is "$? $(in_service worker 'cat /tasks/done' | xargs)" '0 first second' 'and takes its last write along'
 
+	in_service worker 'echo >/tmp/busy'
+	id=$(column worker id)
+	sed -e '/^  worker:/,+2d' "$work/compose.yaml" >"$work/fewer.yaml"
+	ok 'a busy worker is removed' ployzctl deploy -f "$work/fewer.yaml"
+	start "$work/rm.log" ployzctl volume rm "$engine/tasks" --yes
+	ok 'the removal of its volume waits for it' within 60 grep -q 'waiting for .* uses volume tasks' "$work/rm.log"
+	curl -sS --unix-socket "$lab/$other/run/docker.sock" -X POST "http://engine/containers/$id/kill"
+	wait "$started"
+	is $? 0 'and then succeeds'
+
 	ok 'the database moves' ployzctl migrate "$engine/db" --to "$other" --yes
 	is "$(in_service db hostname)" "$host_name" 'with its host name'
 done

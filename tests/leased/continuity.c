@@ -79,6 +79,15 @@ static const struct script_row rows[] = {
 	  { .manifest = SHOP(TCP(1883) ",\"check_ports\":[\"5432\"]", ""), .head = HEAD_WITH(""), .plan = OVERLAP },
 	  LISTED("") "enter baseline\n"
 	  "sent \"port\":1883},{\"instance\":\"shop.web.0.d1\",\"port\":5432}" },
+	{ "the page of a kept proxy must keep working",
+	  { .manifest = SHOP(SITE ",\"depends_on\":[\"worker\"],\"follow_addresses\":[\"worker\"]", ",\"worker\":{\"image\":\"w:2\"}"), .head = HEAD_WITH(""),
+	    .plan = PLAN_WITH("", ROW("web", "0", "keep", "m1", ",\"instance\":\"shop.web.0.d1\"") "," REPLACES("worker", ",\"keeps_address\":true")) },
+	  LISTED("") "enter baseline\n" TESTED(",\"open\":true,\"status\":200")
+	  "sent \"address_of\":\"shop.worker.0.d1\"\n"
+	  "< m1 start " STATE("shop.worker.0.d2", "ready") "\n" TESTED(",\"host\":\"h\",\"status\":500")
+	  "= compare\n"
+	  "tick 11\n" TESTED(",\"host\":\"h\",\"status\":500")
+	  "fails FAILED service web, which uses it, now answers GET / on port 80 with status 500" },
 	{ "a rollback continues after its pre_deploy has failed",
 	  { .manifest = SHOP(MIGRATES, ""), .verb = "rollback", .head = HEAD_WITH(""), .plan = OVERLAP },
 	  RUN_FAILS "notes warning: pre_deploy of service web exited with 1\n"

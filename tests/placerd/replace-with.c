@@ -40,6 +40,13 @@ static const struct row rows[] = {
 	      BEHIND(FOLLOWS, MOUNTS("more")),
 	      "replace web.0 m1\nreplace app.0 m2 stop-first\nvolume more m2 new\nneeds m1 m2"),
 	  .edit = give_address },
+	{ ROW("also that of another service", "m1; m2", BEHIND(FOLLOWS, PAUSES), RUNS,
+	      SHOP(SERVICE("web", FOLLOWS) "," SERVICE("app", PAUSES ",'user':'1'") "," SERVICE(
+			   "db", MOUNTS("more") ON("m2")),
+		   "'more':{}"),
+	      "replace web.0 m1\nreplace app.0 m2 stop-first\nstart db.0 m2\nvolume more m2 "
+	      "new\nneeds m1 m2"),
+	  .edit = give_address },
 	{ ROW("a job that has finished does not run again", "m1; m2",
 	      PAIR(",'may_finish':true", ""), RUNS, RESTART, "replace app.0 m2\nneeds m1 m2"),
 	  .edit = finish },

@@ -71,6 +71,7 @@ sub check {
 	return if $given{'--help'};
 	return 'an argument is missing' if $arguments < $usage->{least};
 	return 'too many arguments' if $arguments > $usage->{most};
+	return 'too many arguments' if $arguments && exists $usage->{options}{'--pull'} && !$given{'--pull'};
 	return map { join(' or ', @$_) . ' is missing' } grep { !grep { $given{$_} } @$_ } @{ $usage->{required} };
 }
 

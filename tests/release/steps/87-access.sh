@@ -10,9 +10,13 @@ ok 'the upgraded bus accepts its key' ctl m1 --context /root/newer.conf ns ls
 
 run ctl m1 operator rotate --yes
 exits 0 'the password is replaced'
-like "$err" 'may have the old password:.* older' 'the command names the context of the release'
-run on m1 /root/release-ployzctl --context /root/older.conf ns ls
-exits 3 'the old password no longer works'
+if release_has revocation; then
+	ok 'the context of the release needs no password' on m1 /root/release-ployzctl --context /root/older.conf ns ls
+else
+	like "$err" 'may have the old password:.* older' 'the command names the context of the release'
+	run on m1 /root/release-ployzctl --context /root/older.conf ns ls
+	exits 3 'the old password no longer works'
+fi
 ok 'this tree signs in with the key of that context' ctl m1 --context /root/older.conf ns ls
 ok "the release's ployzctl reads the machine's new password" on m1 /root/release-ployzctl ns ls
 for name in older newer; do
