@@ -341,6 +341,17 @@ static void build_host(struct zone *zone, struct zone_namespace *ns, const struc
 	LIST_INSERT_HEAD(&ns->hosts, host, in_namespace);
 }
 
+/* If the deploy stops such an instance, a candidate takes its address. The name keeps resolving
+ * meanwhile, because a client repeats an unanswered SYN, but not a failed lookup. */
+static void take_kept(struct zone_namespace *ns, struct zone_slot *slot,
+		      const struct instance *fact)
+{
+	if (fact->state == INSTANCE_DRAINING || fact->state == INSTANCE_STOPPED)
+		slot->running = slot->address != 0;
+	else
+		build_candidate(ns, slot->machine, fact);
+}
+
 /* `named` maps each instance in the committed head to its struct zone_slot. */
 static void build_facts(struct zone *zone, struct zone_namespace *ns, const struct map *named)
 {
@@ -363,7 +374,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 				role = ZONE_COMMITTED;
 				slot_take_fact(slot, fact);
 				if (is_kept(ns->head->open, fact))
-					build_candidate(ns, item->key, fact);
+					take_kept(ns, slot, fact);
 			} else if (ns->open && streq(fact->deploy, ns->open)) {
 				role = ZONE_CANDIDATE;
 				build_candidate(ns, item->key, fact);
@@ -408,11 +419,11 @@ static void pass_addresses(const struct zone_namespace *ns, const struct zone_se
 	for (size_t i = 0; service && i < service->n_slots; i++) {
 		struct zone_slot *slot = &service->slots[i];
 		const struct zone_slot *next =
-			slot->running ? NULL : zone_slot(candidate, slot->slot);
+			slot->ready ? NULL : zone_slot(candidate, slot->slot);
 
 		if (next && next->address == slot->address && streq(next->machine, slot->machine)) {
 			slot->ready = next->ready;
-			slot->running = next->running;
+			slot->running |= next->running;
 		}
 	}
 }

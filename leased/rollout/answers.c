@@ -5,7 +5,7 @@
 #define ANY_HOST "localhost"
 #define SHOW_FIRST_USEC (5 * 1000000ULL)
 #define SHOW_AGAIN_USEC (15 * 1000000ULL)
-/* Unlike 502 and 503, this status is not how a service says that it is still starting. */
+/* Unlike 502 and 503, this status is not how a service reports that it is still starting. */
 #define ERROR_STATUS 500
 #define ERROR_USEC (10 * 1000000ULL)
 

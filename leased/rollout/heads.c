@@ -205,10 +205,17 @@ static void add_open_service(const struct rollout *rollout, struct open_deploy *
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
 		named |= service_follows(&rollout->manifest->services[i], wanted->name);
 	service->followed = named;
-	for (size_t i = 0; named && i < rollout->n_candidates; i++)
-		if (rollout->candidates[i]->service == wanted &&
-		    rollout->candidates[i]->action == SLOT_KEEP)
-			add_slot(rollout, service, rollout->candidates[i]);
+	for (size_t i = 0; i < rollout->n_candidates; i++) {
+		const struct candidate *c = rollout->candidates[i];
+
+		if (c->service != wanted)
+			continue;
+		if (named && c->action == SLOT_KEEP)
+			add_slot(rollout, service, c);
+		else if (c->action == SLOT_REPLACE && c->slot->keeps_address)
+			codec_copy_into(&slot_schema, array_add(service->slots, service->n_slots),
+					head_instance(rollout->base, c->slot->old, NULL));
+	}
 }
 
 struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce)
