@@ -1,6 +1,7 @@
 /* Control exit: decides whether the exit of a process finishes, restarts or fails its instance. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
+#include "lib/model/restarted.h"
 
 /* Podman reports a stop after the exit, and a shutdown may reach a container before agentd. */
 #define CONFIRM_USEC 1000000ull
@@ -279,8 +280,10 @@ bool control_died(struct control *control, int64_t exit_code)
 	if (exit_code != 0)
 		read_crash_output(control);
 	arm_restart(control);
-	/* The state stays the same, but the earlier reason no longer explains it. */
-	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason))
+	/* The state stays the same, but the earlier reason no longer explains it. The first exits
+	 * after a boot are part of that restart: a proxy exits until the resolver answers. */
+	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason) &&
+	    !(instance_is_restarting(fact) && fact->recent_exits < INSTANCE_LOOP_EXITS))
 		facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
 	return control_event(control, EVENT_DIED, reason);
 }

@@ -416,6 +416,11 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 		control_start(control);
 		return true;
 	}
+	/* The engine has started a process that agentd has never seen running, and tries again. */
+	if (seen->restarting && !control->started_at && control->fact->started &&
+	    !streq(control->fact->started, seen->started_at) &&
+	    control->fact->state == INSTANCE_READY)
+		control_event(control, EVENT_DIED, REASON_RESTARTED);
 	if (due && left)
 		return left_ended(control, seen->instance->exit_code);
 	return control_died(control, seen->instance->exit_code);

@@ -8,7 +8,7 @@
 /* Every release of agentd gives this reason, so the text must not change. */
 #define REASON_RESTARTED "its process was restarted"
 
-/* False again when its process exits, or its time to become ready is over. */
+/* False again when its process keeps exiting, or its time to become ready is over. */
 static inline bool instance_is_restarting(const struct instance *instance)
 {
 	return instance->state == INSTANCE_UNREADY && streq(instance->reason, REASON_RESTARTED);
