@@ -13,6 +13,7 @@ struct operator_change {
 	struct operator_record *by, *wanted;
 	struct bus_request *request;
 	struct cas *cas;
+	struct timer *repeat; /* NULL: no read has failed */
 };
 
 static void change_free(struct operator_change *change)
@@ -20,6 +21,7 @@ static void change_free(struct operator_change *change)
 	LIST_REMOVE(change, entry);
 	bus_request_cancel(change->request);
 	cas_free(change->cas);
+	timer_free(change->repeat);
 	operator_record_free(change->by);
 	operator_record_free(change->wanted);
 	free(change);
@@ -76,6 +78,21 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 	change_free(change);
 }
 
+static void read_records(void *userdata);
+
+/* The previous change makes the local bus reload, and the bus drops requests meanwhile. Returns
+ * whether the records will be read again, which happens once. */
+static bool repeat_reads(struct operator_change *change, const struct failure *failure)
+{
+	if (!failure || change->repeat ||
+	    boot_now_usec() >= change->meshd->reloading_until + STORE_ASK_USEC)
+		return false;
+	operator_record_free(steal(change->by));
+	change->repeat = timer_new(change->meshd->loop, read_records, change);
+	timer_arm(change->repeat, STORE_CONFIRM_USEC);
+	return true;
+}
+
 static void on_target(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
@@ -86,6 +103,8 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 	char **key = change->wanted->narrow ? &change->wanted->narrow->key : &change->wanted->key;
 
 	change->request = NULL;
+	if (repeat_reads(change, failure))
+		return;
 	if (!removal && !*key)
 		*key = xstrdup(operator_key(old));
 	if (!removal && operator_key(old))
@@ -105,6 +124,8 @@ static void on_by(const struct failure *failure, const struct stream_entry *entr
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	change->request = NULL;
+	if (repeat_reads(change, failure))
+		return;
 	change->by = decode(failure, entry, &why);
 	if (!change->by && !failure_is_set(&why))
 		failure_set(&why, FAILURE_REFUSED,
@@ -118,6 +139,14 @@ static void on_by(const struct failure *failure, const struct stream_entry *entr
 			    change, &change->request);
 }
 
+static void read_records(void *userdata)
+{
+	struct operator_change *change = userdata;
+
+	intent_read(change->meshd, SUBJECT_OPERATOR, change->wanted->operator_, on_by, change,
+		    &change->request);
+}
+
 static void change_start(struct meshd *meshd, struct bus_call *call, struct operator_record *wanted)
 {
 	struct operator_change *change = xcalloc(1, sizeof(*change));
@@ -126,7 +155,7 @@ static void change_start(struct meshd *meshd, struct bus_call *call, struct oper
 	change->call = call;
 	change->wanted = wanted;
 	LIST_INSERT_HEAD(&meshd->operator_changes, change, entry);
-	intent_read(meshd, SUBJECT_OPERATOR, wanted->operator_, on_by, change, &change->request);
+	read_records(change);
 }
 
 void operator_add_serve(struct bus_call *call, void *request, void *userdata)
