@@ -116,30 +116,37 @@ static bool has_lasting(const struct status *status, const struct problem_list *
 }
 
 /* A replica that has lost entries waits for a leader, and does not become one. A server reports
- * that only while it is connected to a majority. ployzctl draws the conclusion, because the daemons
- * of such a cluster cannot be upgraded. */
+ * that only while it is connected to a majority. After another start, some of the empty streams may
+ * elect a leader, so that the store answers, but has no members. ployzctl draws the conclusion,
+ * because the daemons of such a cluster cannot be upgraded. */
 static void check_emptied(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
-	size_t waiting = 0;
+	const char *symptom = NULL;
+	size_t waiting = 0, unserved = 0;
 
 	for (size_t i = 0; quorum && i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
 		_cleanup_(problem_list_freep) struct problem_list *reported =
 			quorum_seat(quorum, o->machine) ? status_reported(o) : NULL;
 
-		waiting +=
-			has_lasting(status, reported, PROBLEM_SERVER_ERROR, "' is not current") &&
-			has_lasting(status, reported, PROBLEM_STORE_UNREACHABLE, "");
+		if (!has_lasting(status, reported, PROBLEM_STORE_UNREACHABLE, ""))
+			continue;
+		unserved++;
+		waiting += has_lasting(status, reported, PROBLEM_SERVER_ERROR, "' is not current");
 	}
 	if (waiting > 1 && waiting == quorum->n_seats)
-		problem_add(
-			problems, PROBLEM_STORE_EMPTIED, NULL,
-			next_step_new("run `ployzctl recover` to rebuild it from the local "
-				      "mirrors, and then `ployzctl quorum set %zu`",
-				      quorum_size(quorum)),
-			"the store cannot elect a leader: each of its machines waits for entries "
-			"from the others, as after a change of nats-server that has emptied it");
+		symptom = "cannot elect a leader: each of its machines waits for entries from the "
+			  "others";
+	else if (unserved && !status->snapshot->mirror && !status->snapshot->n_members)
+		symptom = "has lost the records of all machines";
+	else
+		return;
+	problem_add(problems, PROBLEM_STORE_EMPTIED, NULL,
+		    next_step_new("run `ployzctl recover` to rebuild it from the local "
+				  "mirrors, and then `ployzctl quorum set %zu`",
+				  quorum_size(quorum)),
+		    "the store %s, as after a change of nats-server that has emptied it", symptom);
 }
 
 void status_nats_problems(const struct status *status, struct problem_list *problems)
