@@ -267,7 +267,8 @@ sub run {
 	my ($command, $interrupt) = @_;
 	my $select = IO::Select->new($engine, $bus || ());
 	my $deadline = time + $TIMEOUT_S;
-	my $stop = $ENV{POISON} && Time::HiRes::time() + $POISONED_S;
+	# `metrics` prints nothing before its end, and ends by itself.
+	my $stop = $ENV{POISON} && $command !~ / metrics >/ && Time::HiRes::time() + $POISONED_S;
 
 	flush_bus();
 	rename 'calls', 'calls.before';
