@@ -13,7 +13,8 @@ struct operator_change {
 	struct operator_record *by, *wanted;
 	struct bus_request *request;
 	struct cas *cas;
-	struct timer *repeat; /* NULL: no read has failed */
+	struct timer *repeat;
+	uint64_t repeat_until; /* boot-time clock */
 };
 
 static void change_free(struct operator_change *change)
@@ -78,17 +79,13 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 	change_free(change);
 }
 
-static void read_records(void *userdata);
-
-/* The previous change makes the local bus reload, and the bus drops requests meanwhile. Returns
- * whether the records will be read again, which happens once. */
+/* The previous change makes the local bus reload or restart, and the store does not answer
+ * meanwhile. Returns whether the records will be read again. */
 static bool repeat_reads(struct operator_change *change, const struct failure *failure)
 {
-	if (!failure || change->repeat ||
-	    boot_now_usec() >= change->meshd->reloading_until + STORE_ASK_USEC)
+	if (!failure || boot_now_usec() >= change->repeat_until)
 		return false;
 	operator_record_free(steal(change->by));
-	change->repeat = timer_new(change->meshd->loop, read_records, change);
 	timer_arm(change->repeat, STORE_CONFIRM_USEC);
 	return true;
 }
@@ -154,6 +151,8 @@ static void change_start(struct meshd *meshd, struct bus_call *call, struct oper
 	change->meshd = meshd;
 	change->call = call;
 	change->wanted = wanted;
+	change->repeat = timer_new(meshd->loop, read_records, change);
+	change->repeat_until = boot_now_usec() + STORE_ASK_USEC;
 	LIST_INSERT_HEAD(&meshd->operator_changes, change, entry);
 	read_records(change);
 }
