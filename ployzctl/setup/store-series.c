@@ -32,6 +32,17 @@ static int has_changed(struct ployzctl *ctl, const struct health_target *target,
 	return health_of_daemons(ctl, target, failure);
 }
 
+static int await_changed(struct ployzctl *ctl, const struct quorum_plan *plan,
+			 struct failure *failure)
+{
+	int r = 0;
+
+	for (size_t i = 0; r >= 0 && i < plan->n_machines; i++)
+		r = health_await(ctl, has_changed, plan->machines[i].machine, REMOTE_QUORUM_USEC,
+				 failure);
+	return r;
+}
+
 /* A machine keeps its seat in states in which it would not get one back. */
 static int check_seats(const struct quorum_plan *plan, struct failure *failure)
 {
@@ -50,8 +61,10 @@ static int check_seats(const struct quorum_plan *plan, struct failure *failure)
 }
 
 /* The machines have had their seats, so their zones and distances are accepted. */
-static int migrate(struct ployzctl *ctl, const struct quorum *quorum, struct failure *failure)
+static int migrate(struct ployzctl *ctl, const struct quorum_plan *plan, struct failure *failure)
 {
+	const struct quorum *quorum = plan->current;
+	_cleanup_(failure_clear) struct failure late = FAILURE_INIT;
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_free_ char *with = NULL, *step = NULL;
 	struct quorum_task task = { ctl, { .verb = QUORUM_SET, .count = 1 }, .quiet = true };
@@ -65,6 +78,10 @@ static int migrate(struct ployzctl *ctl, const struct quorum *quorum, struct fai
 	terminal_line(stderr, "changing the nats-server of the store; after an interruption, %s",
 		      step);
 	if (quorum_task_run(&task) == 0) {
+		/* The buses restart to reach the new store. The store must not stay on one machine
+		 * because another one is slow. */
+		if (await_changed(ctl, plan, &late) < 0)
+			terminal_line(stderr, "warning: %s", late.message);
 		task.request = (struct quorum_request){ QUORUM_SET, (int64_t)quorum->n_seats,
 							.with = machines, .force = true };
 		if (quorum_task_run(&task) == 0)
@@ -97,9 +114,6 @@ int store_series_change(struct remote *remote, struct failure *failure)
 	}
 	r = check_seats(plan, failure);
 	if (r >= 0)
-		r = migrate(remote->ctl, plan->current, failure);
-	for (size_t i = 0; r >= 0 && i < plan->n_machines; i++)
-		r = health_await(remote->ctl, has_changed, plan->machines[i].machine,
-				 REMOTE_QUORUM_USEC, failure);
-	return r;
+		r = migrate(remote->ctl, plan, failure);
+	return r < 0 ? r : await_changed(remote->ctl, plan, failure);
 }
