@@ -36,7 +36,7 @@ unlike "$(cat "$run_dir/haproxy.cfg")" 'log stdout' 'by default, the configurati
 end_pid "$routed_pid" 30
 routed_more="$routed_more --gateway-access-log"
 routed_start
-within 30 grep -q access-log "$run_dir/haproxy.cfg"
+within 30 grep -q 'log stdout' "$run_dir/haproxy.cfg"
 ok 'a restart of routed turns it on' within 30 is_applied
 get shop.test '/sub/?token=secret' >/dev/null
 ok 'a request is logged without its query' logged '.* status=200 method=GET host="shop.test" path="/sub/"$'
