@@ -57,13 +57,13 @@ static struct port_checks *take_passed(const struct rollout *r, struct candidate
 	for (size_t i = 0; i < all->count; i++) {
 		const struct port_check *result =
 			result_of(r, c, answers_old_port(r, c, all->items[i].port));
+		struct port_check check = { .port = all->items[i].port };
 
-		if (result && result->open)
-			*array_add(passed->items, passed->count) = (struct port_check){
-				.port = all->items[i].port,
-				.host = port_check_has_page(result) ? steal(all->items[i].host)
-								    : NULL,
-			};
+		if (!result || !result->open)
+			continue;
+		if (port_check_has_page(result))
+			check.host = steal(all->items[i].host);
+		*array_add(passed->items, passed->count) = check;
 	}
 	return passed->count ? steal(passed) : NULL;
 }
