@@ -16,6 +16,8 @@
 /* Characters that RFC 1123 and RFC 2181 permit in host names. */
 #define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_"
 #define FORWARDED_LINES 8 /* HAProxy can count 10 lines of a header from its end */
+/* HAProxy keeps one Host header. With the position, the search ends there, which is cheaper. */
+#define HOST "req.fhdr(host,1)"
 #define PLAIN "content-type text/plain "
 #define UNLESS_FOUND " unless { var(txn.to) -m found }"
 /* Matches any request that remove_headers() might modify. The condition does a substring search in
@@ -83,13 +85,13 @@ static void accept_mode(struct strbuf *out, const struct render *render, const c
 static void accept_usual(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(out,
-		      "\thttp-request set-var(txn.to) req.fhdr(host),capture-req(0),url_enc,"
+		      "\thttp-request set-var(txn.to) " HOST ",capture-req(0),url_enc,"
 		      "concat(/),map_str(%s)\n",
 		      render->map);
 	accept_mode(out, render, "raw", "");
 	strbuf_printf(out,
 		      "\thttp-request set-var(txn.path) path\n"
-		      "\thttp-request set-var(txn.to) req.fhdr(host),url_enc,concat(,txn.path,/),"
+		      "\thttp-request set-var(txn.to) " HOST ",url_enc,concat(,txn.path,/),"
 		      "map_beg(%s)\n",
 		      render->map);
 	accept_mode(out, render, "0", " !{ var(txn.path) -m sub % // /. \\\\ }");
@@ -273,13 +275,14 @@ static void add_scheme(struct strbuf *out, const struct render *render)
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
-	strbuf_puts(out, "\thttp-response set-nice " EVENT_STREAM_NICE
-			 " if { res.fhdr(content-type) -i -m beg text/event-stream }\n");
+	strbuf_puts(out,
+		    "\thttp-response set-nice " EVENT_STREAM_NICE " if !{ internal.htx.has_eom } "
+		    "{ res.fhdr(content-type) -i -m beg text/event-stream }\n");
 	add_client(out, render);
 	add_scheme(out, render);
 	strbuf_printf(
 		out,
-		"\thttp-request add-header X-Forwarded-Host %%[req.fhdr(host)]%s\n"
+		"\thttp-request add-header X-Forwarded-Host %%[" HOST "]%s\n"
 		"\thttp-request allow if { fe_conn(" FRONTEND ") le %lld } !{ var(txn.timeout) -m "
 		"found }\n",
 		render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }" : "",
