@@ -76,6 +76,7 @@ int context_read(struct context *context, const char *path, struct failure *fail
 	if (text_decode(path, bytes, size, &text, NULL) < 0)
 		text = steal(bytes);
 	key_files_make_plain(text);
+	context->is_blank = !text[strspn(text, " \t\r\n")];
 	if (has_joined_lines(text))
 		return failure_set(failure, FAILURE_INVALID,
 				   "save it with its line breaks; in a shell, put the variable in "
@@ -87,6 +88,17 @@ int context_read(struct context *context, const char *path, struct failure *fail
 		failure->hint = xstrdup("use a file of `ployzctl operator add NAME`, with each "
 					"setting on one line");
 	return r;
+}
+
+int context_check_filled(const struct context *context, const char *path, struct failure *failure)
+{
+	if (!context->is_blank)
+		return 0;
+	return failure_set(
+		failure, FAILURE_INVALID,
+		"use a file of `ployzctl operator add NAME`; in a CI job, check that the "
+		"job gets the secret with its content",
+		"cannot read context %s: the file is empty", path);
 }
 
 static char *path_of(const char *name, const char *suffix)

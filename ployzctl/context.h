@@ -23,6 +23,8 @@ extern const struct config_row context_rows[];
 void context_clear(struct context *context);
 /* Returns -ENOENT without a failure. No message quotes the file. */
 int context_read(struct context *context, const char *path, struct failure *failure);
+/* Refuses a file without text, which context_read() accepts. Returns 0 or -EINVAL. */
+int context_check_filled(const struct context *context, const char *path, struct failure *failure);
 bool context_uses_key(const struct context *context);
 char *context_path(const char *name);
 bool context_exists(const char *name);

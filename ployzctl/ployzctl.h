@@ -68,6 +68,7 @@ struct context {
 	/* These are set only while `init` runs, and are not saved. */
 	const char *ssh_sharing; /* option of ssh that selects an open connection */
 	bool ssh_as_root;
+	bool is_blank; /* the last file that was read has no text */
 };
 
 /* The machines' names, which are read at the start of a session. */
@@ -198,6 +199,8 @@ int features_check(struct ployzctl *ctl, enum feature feature, const char *actio
 /* Checks the feature of a command, such as `secret seal`. Returns 0, or an exit code after printing
  * an error. */
 int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
+/* Whether one daemon of the session's machine has the feature, or does not answer. */
+bool features_here(struct ployzctl *ctl, const char *daemon, enum feature feature);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns

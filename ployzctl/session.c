@@ -243,7 +243,7 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 		return failure_set(failure, FAILURE_INVALID,
 				   "specify another context with --context, or a bus with --bus",
 				   "cannot read context %s: no such file", path);
-	return r;
+	return r < 0 ? r : context_check_filled(&ctl->context, path, failure);
 }
 
 /* The key for a host is that of a saved context that lists it. The first use saves one. */

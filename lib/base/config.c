@@ -196,6 +196,14 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 	return config_parse(rows, config, path, text, shared, failure);
 }
 
+/* Returns the offset of the next line, or 0 in the last one. A line ends with LF, CR LF or CR. */
+static size_t next_line(const char *line)
+{
+	const size_t length = strcspn(line, "\r\n");
+
+	return line[length] ? length + 1 + str_starts(line + length, "\r\n") : 0;
+}
+
 /* No message quotes a line, because some of these files hold keys. */
 int config_parse(const struct config_row *rows, void *config, const char *path, char *text,
 		 bool shared, struct failure *failure)
@@ -207,9 +215,11 @@ int config_parse(const struct config_row *rows, void *config, const char *path, 
 	if (str_starts(text, BYTE_ORDER_MARK))
 		text += strlen(BYTE_ORDER_MARK);
 	for (char *line = text, *next; line; line = next, number++) {
-		next = strchr(line, '\n');
+		const size_t offset = next_line(line);
+
+		next = offset ? line + offset : NULL;
 		if (next)
-			*next++ = '\0';
+			next[-1] = '\0';
 		r = line_set(rows, config, line, shared, &begun, failure);
 		if (r < 0) {
 			if (failure)
@@ -234,8 +244,9 @@ char *config_text_add(const char *text, const char *key, const char *value)
 {
 	size_t length = strlen(text);
 
-	for (const char *line = text; line; line = strchr(line, '\n')) {
-		line += *line == '\n';
+	for (const char *line = text; line; line = strpbrk(line, "\r\n")) {
+		line += str_starts(line, BYTE_ORDER_MARK) ? strlen(BYTE_ORDER_MARK) : 0;
+		line += strspn(line, "\r\n");
 		if (sets(line, key))
 			return NULL;
 	}

@@ -74,6 +74,8 @@ static int take_operator(const char *path, struct context *context, struct failu
 	int r = context_read(&from, path, failure);
 	_cleanup_free_ char *key = from.signing_key ? signature_public_key(from.signing_key) : NULL;
 
+	if (r == 0)
+		r = context_check_filled(&from, path, failure);
 	if (r == -EINVAL && failure->hint)
 		return -EINVAL;
 	if (r < 0 || !key || !from.operator_ || !name_valid(from.operator_))
