@@ -17,7 +17,8 @@ struct source {
 struct quotes {
 	const struct ployzctl *ctl;
 	struct ployzctl side;
-	struct map sources; /* NS/MACHINE → struct source */
+	struct map sources;  /* NS/MACHINE → struct source */
+	struct map literals; /* the keys are the references that a user has written */
 };
 
 static void fetch(struct quotes *quotes, struct source *source, struct quote_reference *reference)
@@ -74,28 +75,24 @@ static char *text_of(struct quotes *quotes, struct quote_reference *reference)
 	return xasprintf("(kept on machine %s, which does not answer)", reference->machine);
 }
 
-static void put(struct strbuf *out, const char *quote, bool in_json)
-{
-	_cleanup_json_ json_t *string = json_utf8(quote);
-	_cleanup_free_ char *escaped = json_text(string);
-
-	if (in_json)
-		strbuf_add(out, escaped + 1, strlen(escaped) - 2);
-	else
-		strbuf_puts(out, quote);
-}
-
 /* Returns NULL if the text has no reference. */
-static char *replace(const char *text, bool in_json, void *quotes)
+static char *replace(const char *text, bool is_literal, void *userdata)
 {
+	struct quotes *quotes = userdata;
 	struct strbuf out = STRBUF_INIT;
 	struct quote_reference reference;
 
 	for (; quote_reference_find(text, &reference); text = reference.end) {
-		_cleanup_free_ char *quote = text_of(quotes, &reference);
+		_cleanup_free_ char *written =
+			xstrndup(reference.start, (size_t)(reference.end - reference.start));
+		_cleanup_free_ char *quote = NULL;
 
+		if (is_literal)
+			map_put(&quotes->literals, written, quotes);
+		if (!map_get(&quotes->literals, written))
+			quote = text_of(quotes, &reference);
 		strbuf_add(&out, text, (size_t)(reference.start - text));
-		put(&out, quote, in_json);
+		strbuf_puts(&out, quote ?: written);
 	}
 	if (out.text)
 		strbuf_puts(&out, text);
@@ -104,19 +101,56 @@ static char *replace(const char *text, bool in_json, void *quotes)
 
 char *quotes_insert(const char *text)
 {
-	char *replaced = terminal_rewritten(text, false);
+	char *replaced = terminal_rewritten(text);
 
 	return replaced ?: xstrdup(text);
+}
+
+/* Whether a member of the object is the reason of a failure, or a sentence around one. `why` is an
+ * operator's text, except in the row of a slot. */
+static bool is_reason(const json_t *object, const char *key)
+{
+	static char *const keys[] = { "reason",	  "what",    "summary", "outcome", "error",
+				      "warnings", "details", "unready", NULL };
+
+	if (streq(key, "why"))
+		return json_object_get(object, "slot");
+	if (streq(key, "message"))
+		return !json_object_get(object, "paused") &&
+		       !streq(json_string_value(json_object_get(object, "kind")),
+			      progress_kind_names[PROGRESS_LINE]);
+	return strv_contains(keys, key);
+}
+
+static void insert_in_reasons(json_t *json, bool in_reason)
+{
+	static char *const of_users[] = { "manifest", "env", "labels", "branch_env", NULL };
+	_cleanup_free_ char *replaced =
+		in_reason ? terminal_rewritten(json_string_value(json)) : NULL;
+	_cleanup_free_ char *valid = replaced ? str_valid(replaced, strlen(replaced)) : NULL;
+	const char *key = NULL;
+	json_t *member = NULL;
+
+	if (valid)
+		json_string_set(json, valid);
+	for (size_t i = 0; i < json_array_size(json); i++)
+		insert_in_reasons(json_array_get(json, i), in_reason);
+	json_object_foreach (json, key, member)
+		if (!strv_contains(of_users, key))
+			insert_in_reasons(member, is_reason(json, key));
 }
 
 char *quotes_json_text(const json_t *json)
 {
 	_cleanup_free_ char *text = json_text(json);
-	const bool is_output = streq(json_string_value(json_object_get(json, "kind")),
-				     progress_kind_names[PROGRESS_LINE]);
-	char *replaced = is_output ? NULL : terminal_rewritten(text, true);
+	_cleanup_json_ json_t *copy = NULL;
+	struct quote_reference reference;
 
-	return replaced ?: steal(text);
+	if (!quote_reference_find(text, &reference))
+		return steal(text);
+	copy = json_deep_copy(json);
+	insert_in_reasons(copy, false);
+	return json_text(copy);
 }
 
 void quotes_begin(struct ployzctl *ctl)
@@ -147,4 +181,5 @@ void quotes_end(struct ployzctl *ctl)
 	bus_free(quotes->side.bus);
 	sd_event_unref(quotes->side.loop);
 	map_clear(&quotes->sources, source_free);
+	map_clear_borrowed(&quotes->literals);
 }

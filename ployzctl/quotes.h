@@ -9,7 +9,7 @@ void quotes_begin(struct ployzctl *ctl);
 void quotes_end(struct ployzctl *ctl);
 /* Returns a copy of the text, which may be NULL, with its quotes. The caller owns it. */
 char *quotes_insert(const char *text);
-/* Like json_text(), with the quotes. */
+/* Like json_text(), with the quotes in the reasons. */
 char *quotes_json_text(const json_t *json);
 
 #endif

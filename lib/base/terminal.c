@@ -160,14 +160,21 @@ void terminal_rewrite(terminal_rewrite_fn fn, void *userdata)
 	rewrite_data = userdata;
 }
 
-char *terminal_rewritten(const char *text, bool is_json)
+char *terminal_rewritten(const char *text)
 {
-	return rewrite && text ? rewrite(text, is_json, rewrite_data) : NULL;
+	return rewrite && text ? rewrite(text, false, rewrite_data) : NULL;
+}
+
+const char *terminal_literal(const char *text)
+{
+	if (rewrite && text)
+		free(rewrite(text, true, rewrite_data));
+	return text;
 }
 
 char *terminal_text(const char *text)
 {
-	_cleanup_free_ char *rewritten = terminal_rewritten(text, false);
+	_cleanup_free_ char *rewritten = terminal_rewritten(text);
 	const char *source = rewritten ?: text;
 	_cleanup_free_ char *words = replaced && source ? with_words(source) : NULL;
 

@@ -20,11 +20,13 @@ char *terminal_escape(const char *text);
  * and its values are strings; NULL disables the replacement. */
 void terminal_words(const struct map *words);
 /* Sets a function that rewrites the texts of the same functions before that, or NULL. It returns a
- * new string, or NULL to keep the text. */
-typedef char *(*terminal_rewrite_fn)(const char *text, bool is_json, void *userdata);
+ * new string, or NULL to keep the text. `is_literal` is set for the text of terminal_literal(). */
+typedef char *(*terminal_rewrite_fn)(const char *text, bool is_literal, void *userdata);
 void terminal_rewrite(terminal_rewrite_fn fn, void *userdata);
 /* Returns the result of that function, or NULL if there is none. */
-char *terminal_rewritten(const char *text, bool is_json);
+char *terminal_rewritten(const char *text);
+/* Returns a user's text, which may be NULL, and keeps that function from changing it in a line. */
+const char *terminal_literal(const char *text);
 
 /* Escapes all further output on stdout and stderr like terminal_text(), except for newlines. Call
  * it once, before starting threads. */

@@ -25,7 +25,7 @@ static void print_list(const struct records *records)
 
 		table_row(&table, record->deploy, record->ns, record->verb,
 			  deploy_phase_names[record->phase], revision, record->operator_,
-			  record->machine, age, record->why);
+			  record->machine, age, terminal_literal(record->why));
 	}
 	table_print(&table);
 }
@@ -104,7 +104,7 @@ static void print_record(const struct deploy *record)
 	terminal_line(stdout, "who        %s from %s", record->operator_ ? record->operator_ : "-",
 		      record->from ? record->from : "-");
 	if (record->why)
-		terminal_line(stdout, "why        %s", record->why);
+		terminal_line(stdout, "why        %s", terminal_literal(record->why));
 	terminal_line(stdout, "executor   leased on machine %s, epoch %lld",
 		      record->machine ? record->machine : "-", (long long)record->epoch);
 	if (record->revision)

@@ -40,7 +40,7 @@ static char *field_line(const struct difference *d, const char *fields, enum dif
 	return xasprintf("    %s %s: %s", from ? "-" : "+", fields, from ? from : to);
 }
 
-/* All variables of a Compose service change together, because they are in one secret. */
+/* The changed variables of a Compose service have the same versions of one secret. */
 static bool share_line(const struct difference *a, const struct difference *b)
 {
 	return streq(a->part, b->part) && streq(a->from, b->from) && streq(a->to, b->to) &&
@@ -75,7 +75,7 @@ void differences_print(FILE *to, const struct differences *differences)
 	_cleanup_(strv_freep) char **lines = difference_lines(differences, DIFF_VALUES);
 
 	for (char **line = lines; line && *line; line++)
-		terminal_line(to, "%s", *line);
+		terminal_line(to, "%s", terminal_literal(*line));
 	if (!lines)
 		terminal_line(to, "  no difference");
 }

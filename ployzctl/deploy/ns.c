@@ -73,7 +73,8 @@ static void print_list(const struct ns_view *view)
 		if (ns_view_has(view, head))
 			table_row(&table, head->ns, revision, services, slots, ready,
 				  head->operator_, age, head->open ? head->open->deploy : NULL,
-				  head->why, head->lineage ? head->lineage->source : NULL);
+				  terminal_literal(head->why),
+				  head->lineage ? head->lineage->source : NULL);
 	}
 	table_print(&table);
 	census_report(&view->census);
@@ -162,7 +163,7 @@ static void show_head(const struct head *head, uint64_t sequence)
 		terminal_line(stdout, "revision   none, nothing committed yet");
 	}
 	if (head->why)
-		terminal_line(stdout, "why        %s", head->why);
+		terminal_line(stdout, "why        %s", terminal_literal(head->why));
 	if (head->lineage)
 		show_lineage(head->lineage);
 	if (head->open)
@@ -221,7 +222,7 @@ static void add_revision(struct table *table, const struct ns_revision *item)
 	services = xasprintf("%zu", head->n_services);
 	slots = xasprintf("%zu", slot_count(head));
 	table_row(table, number, sequence, head->at, item->verb, head->operator_, head->from,
-		  services, slots, item->deploy, head->why);
+		  services, slots, item->deploy, terminal_literal(head->why));
 }
 
 static void print_history(const struct ns_history *history)

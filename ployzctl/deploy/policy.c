@@ -147,7 +147,7 @@ void policy_print(FILE *to, const struct policy *policy)
 			    xasprintf("by %s at %s%s%s",
 				      policy->operator_ ? policy->operator_ : "an unnamed operator",
 				      policy->at, policy->why ? ": " : "",
-				      policy->why ? policy->why : ""));
+				      terminal_literal(policy->why) ?: ""));
 }
 
 /* --- the verb */
@@ -174,7 +174,7 @@ static int change(struct ployzctl *ctl, struct policy **policy, char *const *cha
 		return r;
 	request.policy = *policy;
 	free(request.policy->operator_);
-	request.policy->operator_ = session_operator();
+	request.policy->operator_ = session_operator(); /* for an older leased */
 	free(request.policy->why);
 	request.policy->why = xstrdup(ctl->options.why);
 	free(request.policy->at);

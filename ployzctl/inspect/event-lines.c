@@ -87,7 +87,7 @@ static void head_lines(const struct head *head, char ***lines)
 			      head->n_services == 1 ? "service" : "services", count_slots(head),
 			      count_slots(head) == 1 ? "instance" : "instances");
 		if (head->why)
-			strbuf_printf(&text, ", reason: %s", head->why);
+			strbuf_printf(&text, ", reason: %s", terminal_literal(head->why));
 	} else {
 		strbuf_printf(&text, "the open deploy was closed: %s; ",
 			      or_else(head->outcome, "no outcome recorded"));
@@ -185,7 +185,7 @@ static void member_lines(const struct member *member, char ***lines)
 	if (member->seat)
 		strbuf_puts(&text, ", runs a store");
 	if (member->why)
-		strbuf_printf(&text, ", reason: %s", member->why);
+		strbuf_printf(&text, ", reason: %s", terminal_literal(member->why));
 	add_line(lines, &text);
 }
 
@@ -232,7 +232,7 @@ static void policy_lines(const struct policy *policy, char ***lines)
 		strbuf_printf(&text, "%s of secrets, ", secrets);
 	strbuf_printf(&text, "ports %s%s%s", ports, *privileges ? "," : "", privileges);
 	if (policy->why)
-		strbuf_printf(&text, ", reason: %s", policy->why);
+		strbuf_printf(&text, ", reason: %s", terminal_literal(policy->why));
 	add_line(lines, &text);
 }
 
@@ -255,7 +255,7 @@ static void pause_lines(const struct route_pause *pause, char ***lines)
 	strbuf_printf(&text, "%s %s the routes", or_else(pause->operator_, "unknown operator"),
 		      pause->paused ? "paused" : "resumed");
 	if (pause->message)
-		strbuf_printf(&text, ": %s", pause->message);
+		strbuf_printf(&text, ": %s", terminal_literal(pause->message));
 	add_line(lines, &text);
 }
 

@@ -141,7 +141,7 @@ static void check_options(struct judging *j)
 	if (pause)
 		add(j, TRACE_FAILED, next_step_new("run `ployzctl route resume %s`", j->head->ns),
 		    "the routes of namespace %s are paused (status 503)%s%s", j->head->ns,
-		    pause->message ? ": " : "", pause->message ?: "");
+		    pause->message ? ": " : "", terminal_literal(pause->message) ?: "");
 	if (options->auth)
 		add(j, TRACE_OK, NEXT_NONE,
 		    "it refuses requests without a password from secret %s/%s (status 401)",

@@ -106,7 +106,7 @@ static void put_operation(struct page *page, const void *item)
 	if (operation->status_phase)
 		put(page, " [status: %s]", operation->status_phase);
 	put(page, " [observed: lease %s]", overview_lease_names[operation->observed_lease]);
-	put_detail(page, "why", operation->why);
+	put_detail(page, "why", terminal_literal(operation->why));
 	put_detail(page, "next", operation->next);
 }
 
@@ -121,7 +121,7 @@ static void put_failure(struct page *page, const void *item)
 		put(page, "; a later deploy has committed");
 	if (failure->has_effects)
 		put(page, "; it may have restarted or written something");
-	put_detail(page, "why", failure->why);
+	put_detail(page, "why", terminal_literal(failure->why));
 	put_detail(page, "reason", failure->reason);
 	put_detail(page, "next", failure->next);
 	put_detail(page, "details", "");
@@ -259,7 +259,7 @@ static void put_change(struct page *page, const void *item)
 	put_age(page, "", change->at, " ago: ");
 	put(page, "%s", change->what);
 	put_after(page, ", by ", change->operator_);
-	put_detail(page, "why", change->why);
+	put_detail(page, "why", terminal_literal(change->why));
 }
 
 /* --- the page */
