@@ -194,18 +194,33 @@ void policy_serve_pause(struct bus_call *call, void *request, void *userdata)
 	replace(write);
 }
 
-void policy_serve_trust(struct bus_call *call, void *request, void *userdata)
+static void on_last_trust(const struct failure *failure, const struct stream_entry *last,
+			  void *userdata)
 {
-	const struct route_trust *wanted = request;
+	struct policy_write *write = userdata;
+	struct route_trust *wanted = bus_call_request(write->call);
+	_cleanup_(route_trust_freep) struct route_trust *before = NULL;
+
+	if (!failure && last)
+		codec_parse(&route_trust_schema, last->data, last->size, CODEC_LENIENT,
+			    (void **)&before, NULL);
+	trust_limit_new(wanted, before);
+	free(wanted->at);
+	wanted->at = time_format(time_now_usec());
+	free(wanted->nonce);
+	wanted->nonce = xstrdup(write->nonce);
+	write->text = codec_print(&route_trust_schema, wanted);
+	on_last(failure, last, write);
+}
+
+void policy_serve_trust(struct bus_call *call, _unused_ void *request, void *userdata)
+{
 	struct policy_write *write = write_new(userdata, call);
-	_cleanup_free_ char *at = time_format(time_now_usec());
 
 	write->subject = subject_make(SUBJECT_TRUST, NULL, NULL);
 	write->nonce = id_new();
-	write->text = codec_print(&route_trust_schema,
-				  &(struct route_trust){ wanted->networks, wanted->proxy_protocol,
-							 wanted->operator_, at, write->nonce });
 	write->conflict =
 		xstrdup("cannot set the trusted proxies: another operator has just set them");
-	replace(write);
+	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, write->subject,
+		    CAS_STORE_USEC, on_last_trust, write, &write->read);
 }

@@ -123,10 +123,12 @@ struct render {
 	const char *log;     /* socket at which routed receives the failed requests */
 	const char *map;     /* path of the map file */
 	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
-	char **proxied; /* those of them whose connections begin with a PROXY header, or NULL */
-	bool draining;	/* clients must connect again for each request */
-	bool closed;	/* the gateway listens on no address */
-	int64_t head;	/* maximum size of request headers, in bytes */
+	char **proxied;	  /* those of them whose connections begin with a PROXY header, or NULL */
+	char **unlimited; /* those that are believed for all headers, or NULL */
+	char **headers;	  /* the further headers that the others may set, or NULL */
+	bool draining;	  /* clients must connect again for each request */
+	bool closed;	  /* the gateway listens on no address */
+	int64_t head;	  /* maximum size of request headers, in bytes */
 	int64_t pool;
 	int64_t connections; /* limit per namespace and per client address */
 };
@@ -158,6 +160,14 @@ void rules_render(struct strbuf *out, const struct render *render);
 void rules_render_service(struct strbuf *out, const struct render *render);
 /* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
 bool rules_network_valid(const char *network);
+
+/* --- rules-visitor.c */
+
+/* Defines the ACL `name`: the address `sample` is in one of the networks. */
+void rules_render_networks(struct strbuf *out, const char *name, const char *sample,
+			   char *const *networks);
+/* Sets `txn.visitor` if a trusted proxy has named the visitor, and removes the other claims. */
+void rules_render_visitor(struct strbuf *out, const struct render *render);
 
 /* --- rules-options.c: the first needs txn.host, and the others txn.options */
 

@@ -132,6 +132,8 @@ static struct render render_of(const struct routed *routed)
 		.map = routed->map_path,
 		.trust = routed->trust,
 		.proxied = routed->proxied,
+		.unlimited = routed->unlimited,
+		.headers = routed->table->trust ? routed->table->trust->headers : NULL,
 		.draining = routed->table->state == GATEWAY_DRAINING,
 		.closed = routed->table->state == GATEWAY_REMOVED,
 		.head = routed->config->head,
@@ -431,6 +433,10 @@ static void apply_settings(struct routed *routed)
 	if (trust)
 		add_trusted(routed, trust->networks, trust->proxy_protocol);
 	add_trusted(routed, routed->config->trust, routed->config->proxy_protocol);
+	strv_free(routed->unlimited);
+	routed->unlimited = trust_unlimited(trust);
+	for (char **network = routed->config->trust; network && *network; network++)
+		strv_push_unique(&routed->unlimited, xstrdup(*network));
 	render = render_of(routed);
 	routed->table->settings = render_settings(routed->table, &render);
 }

@@ -5,7 +5,6 @@
 /* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2
 /* HAProxy accepts 64 words in a line. */
-#define NETWORKS_PER_LINE 32
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 {
@@ -152,22 +151,12 @@ static void render_tables(struct strbuf *out)
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n\n");
 }
 
-static void render_sources(struct strbuf *out, const char *name, char *const *networks)
-{
-	for (size_t i = 0; networks[i]; i++) {
-		if (i % NETWORKS_PER_LINE == 0)
-			strbuf_printf(out, "%s\tacl %s src", i ? "\n" : "", name);
-		strbuf_printf(out, " %s", networks[i]);
-	}
-	strbuf_puts(out, "\n");
-}
-
 static void render_trusted(struct strbuf *out, const struct render *render)
 {
-	render_sources(out, "trusted", render->trust);
+	rules_render_networks(out, "trusted", "src", render->trust);
 	if (!render->proxied)
 		return;
-	render_sources(out, "proxied", render->proxied);
+	rules_render_networks(out, "proxied", "src", render->proxied);
 	strbuf_puts(out, "\ttcp-request connection expect-proxy layer4 if proxied\n");
 }
 

@@ -147,6 +147,7 @@ void routed_free(struct routed *routed)
 	keys_clear(&routed->keys);
 	strv_free(routed->https);
 	strv_free(routed->trust);
+	strv_free(routed->unlimited);
 	strv_free(routed->proxied);
 	free(routed->taken);
 	free(routed->socket);

@@ -99,6 +99,7 @@ struct routed {
 	size_t n_taken;
 	char **https;	  /* HTTPS listen addresses */
 	char **trust;	  /* the trusted proxies of this machine and of the cluster */
+	char **unlimited; /* as in struct render */
 	char **proxied;	  /* those of them that use the PROXY protocol */
 	const char *ipv6; /* --gateway-ipv6, unless the kernel lacks IPv6 */
 	char *ipv6_error; /* why it is not used, or NULL */

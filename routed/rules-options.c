@@ -76,10 +76,9 @@ static void allow_networks(struct strbuf *out, const struct render *render)
 	rule_if(out, IS_SET(NETWORKS), "set-var(txn.client) src,hex");
 	if (render_trusts(render)) {
 		/* A client whose address cannot be parsed must not count as the load balancer. */
-		rule_if(out, "trusted { req.fhdr(x-forwarded-for) -m found }",
-			"unset-var(txn.client)");
-		rule_if(out, "trusted " IS_SET(NETWORKS),
-			"set-var(txn.client) req.hdr_ip(x-forwarded-for,-1),hex");
+		rule_if(out, "{ var(txn.visitor) -m found }", "unset-var(txn.client)");
+		rule_if(out, IS_SET(NETWORKS),
+			"set-var(txn.client) var(txn.visitor),ipmask(32,128),hex");
 	}
 	rule_if(out, IS_SET(NETWORKS),
 		"set-var-fmt(txn.key) %[" NETWORKS

@@ -26,11 +26,6 @@
 	"{ req.hdr_names(:),concat(:) -m sub _ forwarded -ip: -url: " \
 	"proxy: keep-alive: http2-settings: connection: upgrade: }"
 
-/* Headers with which a client could spoof its address or the requested URL. */
-static const char *const identity[] = {
-	"forwarded -m sub", "x-real-ip",      "client-ip -m end",
-	"cf-connecting-ip", "x-original-url", "x-rewrite-url",
-};
 /* Hop-by-hop headers, and Proxy, which CGI turns into the variable HTTP_PROXY. */
 static const char *const hop[] = {
 	"proxy",
@@ -38,8 +33,8 @@ static const char *const hop[] = {
 	"keep-alive",
 	"http2-settings",
 };
-/* CGI maps `-` to `_`, so a service could mistake these for the headers above. A trusted load
- * balancer passes them on from any client. */
+/* CGI maps `-` to `_`, so a service could mistake these for those that name the visitor. A trusted
+ * load balancer passes them on from any client. */
 static const char *const underscored[] = {
 	"_forwarded -m sub", "forwarded_ -m sub", "client_ip -m end", "_client-ip -m end",
 	"x_real_ip",	     "x_real-ip",	  "x-real_ip",	      "cf_connecting_ip",
@@ -133,7 +128,6 @@ static void refuse(struct strbuf *out, const struct render *render)
 			 "{ req.fhdr(host) -m sub .. }");
 }
 
-/* Only trusted load balancers may send headers that identify the client. */
 static void remove_headers(struct strbuf *out, const struct render *render)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(hop); i++)
@@ -143,9 +137,7 @@ static void remove_headers(struct strbuf *out, const struct render *render)
 	rule(out, "del-header upgrade if { req.fhdr(upgrade) -m sub -i h2c }");
 	rule(out, "del-header connection unless { req.fhdr(upgrade) -m found }");
 	rule(out, "set-header connection upgrade if { req.fhdr(upgrade) -m found }");
-	for (size_t i = 0; i < ARRAY_SIZE(identity); i++)
-		strbuf_printf(out, "\thttp-request del-header %s%s\n", identity[i],
-			      render_trusts(render) ? " unless trusted" : "");
+	rules_render_visitor(out, render);
 }
 
 /* Sets `txn.to` to the map value of the longest key that is a prefix of the host and path. */

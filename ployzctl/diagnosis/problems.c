@@ -179,8 +179,22 @@ struct problem_list *status_problems(const struct status *status)
 	return problems;
 }
 
+static void note_trust(const struct route_trust *trust, struct problem_list *notes)
+{
+	_cleanup_(strv_freep) char **unlimited = trust_unlimited(trust);
+
+	if (unlimited)
+		problem_add(notes, PROBLEM_TRUST_UNLIMITED, NULL,
+			    next_step_new("run `ployzctl route trust --header none`, or name each "
+					  "header that the proxy sets itself with --header"),
+			    "services get X-Real-IP, X-Forwarded-Host and similar headers from the "
+			    "proxy %s%s unchanged, also if a visitor has sent them",
+			    unlimited[0], unlimited[1] ? " and others" : "");
+}
+
 void status_notes(const struct status *status, struct problem_list *notes)
 {
+	note_trust(status->snapshot->trust, notes);
 	shortfall_crowding(&status->census, notes);
 	status_offsite_notes(status, notes);
 	status_nats_notes(status, notes);

@@ -60,6 +60,7 @@ serve() { # serve NUMBER
 	http-request return content-type text/html file $work/text if { path /text }
 	http-request return content-type text/event-stream file $work/text if { path /events }
 	http-request return content-type text/plain lf-string "%[req.fhdr(x-forwarded-for,1)] %[req.fhdr(x-forwarded-proto)]" if { path /client }
+	http-request return content-type text/plain lf-string "%[req.fhdr(x-forwarded-host)]/%[req.fhdr(x-real-ip)]/%[req.fhdr(cf-connecting-ip)]" if { path /claims }
 	http-request return content-type text/plain string "$1\n"
 	END
 	start "$work/instance.log" haproxy -db -f "$work/instance$1.cfg"
@@ -180,6 +181,35 @@ record gateway.trust "{$networks}"
 like "$(forwarded)" '^192.0.2.1' 'the last of many networks is trusted'
 record gateway.trust '{"networks":["a b"]}'
 like "$(forwarded)" '^192.0.2.1' 'an invalid list leaves the last one in effect'
+
+relayed() { # relayed PATH FORWARDED-FOR [PROXY]
+	ask "$1" --interface "${3:-$BALANCER}" -H "X-Forwarded-For: $2" -H 'X-Forwarded-Proto: https' -H 'X-Forwarded-Host: host' \
+		-H 'X-Real-IP: real' -H 'CF-Connecting-IP: cdn'
+}
+limited="\"$BALANCER\",\"198.51.100.0/24\",\"2001:db8:1::/48\""
+record gateway.trust "{\"networks\":[$limited,\"127.0.0.79\"],\"limited\":[$limited],\"headers\":[\"X-Real-IP\"]}"
+is "$(relayed /claims 192.0.2.7)" shop.test/real/ 'a limited proxy is believed only for the named headers'
+is "$(relayed /claims 192.0.2.7 127.0.0.79)" host/real/cdn 'an earlier one keeps its headers'
+is "$(relayed /claims 192.0.2.7 127.0.0.80)" shop.test// 'another client sets none'
+cat >"$work/chains" <<END
+yes 192.0.2.7 192.0.2.7
+yes 192.0.2.7 203.0.113.5, 192.0.2.7:4711, 198.51.100.1
+yes 2001:db8:2::7 2001:db8:2::7, 2001:db8:1::1, 198.51.100.1
+no 203.0.113.5 192.0.2.7, 203.0.113.5, 198.51.100.1
+no unknown 192.0.2.7, nobody, 198.51.100.1
+no unknown 192.0.2.7:", 203.0.113.5
+no unknown 192.0.2.7$(seq -f ', 198.51.100.%g' 8 | tr -d '\n')
+no 198.51.100.2 198.51.100.2, 198.51.100.1
+END
+while read -r _ visitor chain; do
+	is "$(relayed /client "$chain")" "$visitor, $BALANCER https" "the visitor of $chain"
+done <"$work/chains"
+deploy '"allow":["192.0.2.7","2001:db8:2::7"]'
+while read -r admitted _ chain; do
+	is "$(relayed /client "$chain" | sed 's/.* https$/yes/; s/.*does not accept.*/no/')" "$admitted" "allow judges $chain"
+done <"$work/chains"
+deploy ''
+
 record gateway.trust "{$networks,\"proxy_protocol\":true}"
 front=$(free_port)
 for row in "11=$gateway" "12=$secure" "13=127.0.0.1:$port"; do
