@@ -749,6 +749,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_REBIND, reseal_rebind },
 		{ SUBJECT_AGENT_RESEAL, reseal_serve },
 		{ SUBJECT_AGENT_COMPARE, reseal_compare },
+		{ SUBJECT_AGENT_OPEN, reseal_open },
 		{ SUBJECT_AGENT_LEND, reseal_lend },
 		{ SUBJECT_AGENT_LEND_KEY, reseal_lend },
 		{ SUBJECT_COPY_LIST, on_copy_list },

@@ -2,7 +2,8 @@
  * one version to all members for another namespace, or to this machine's certd.
  *
  * The recipients and their keys are read from the store, never from the request, so the answer is
- * useless to anyone but a member. Only the last two decrypt the value itself. */
+ * useless to anyone but a member. The exception is agentd.open, which gives an operator the
+ * variables that the operator's containers get. */
 #include "agentd/reseal.h"
 
 #include "lib/model/tls.h"
@@ -130,10 +131,9 @@ static bool is_for_route(const struct head *head, const char *name, const char *
 /* An operator who may only branch the source must not be able to pass for it. */
 static bool only_branches(const struct reseal *reseal, const char *ns)
 {
-	const char *name = bus_call_signer(reseal->call)->operator_;
-	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
+	const struct operator_record *signer = bus_call_signer(reseal->call)->record;
 
-	return name && !(signer && scope_has_namespace(signer, ns));
+	return signer && !scope_has_namespace(signer, ns);
 }
 
 /* Returns the base64 of the certificate in a value that also has a private key, or NULL. */
@@ -195,7 +195,12 @@ static int rebind(const struct reseal *reseal, const struct secret_rebind *reque
 	else
 		set->sealed = secret_seal(&to, value, size, &key);
 	secret_value_free(value, size);
-	set->recipients = keyring_missing(&reseal->keyring, NULL, &set->n_recipients);
+	if (bus_call_subject(reseal->call) == SUBJECT_AGENT_OPEN)
+		*array_add(set->recipients, set->n_recipients) =
+			(struct recipient){ .to = xstrdup("reader"),
+					    .public_key = xstrdup(request->reader) };
+	else
+		set->recipients = keyring_missing(&reseal->keyring, NULL, &set->n_recipients);
 	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
 	return 0;
 }
@@ -215,8 +220,8 @@ static void on_rebind_head(const struct failure *failure, const struct stream_en
 		bus_call_fail(reseal->call, failure);
 	else if (rebind(reseal, request, entry, set) < 0)
 		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
-			       "cannot copy secret %s/%s: machine %s cannot decrypt it",
-			       original->ns, original->name,
+			       "cannot %s secret %s/%s: machine %s cannot decrypt it",
+			       request->reader ? "read" : "copy", original->ns, original->name,
 			       reseal->agentd->config->daemon.machine);
 	else
 		bus_call_ok(reseal->call, set);
@@ -282,8 +287,11 @@ static void begin(const struct agentd *agentd, struct bus_call *call, const char
 	reseal->call = call;
 	LIST_INSERT_HEAD(&reseals, reseal, entry);
 	n_reseals++;
-	reseal->reading =
-		keyring_read(agentd->daemon->bus, KEYRING_MACHINES, &reseal->keyring, fn, reseal);
+	if (bus_call_subject(call) == SUBJECT_AGENT_OPEN)
+		fn(NULL, reseal);
+	else
+		reseal->reading = keyring_read(agentd->daemon->bus, KEYRING_MACHINES,
+					       &reseal->keyring, fn, reseal);
 }
 
 void reseal_rebind(struct bus_call *call, void *request, void *userdata)
@@ -291,6 +299,19 @@ void reseal_rebind(struct bus_call *call, void *request, void *userdata)
 	const struct secret_set *original = ((const struct secret_rebind *)request)->original;
 
 	begin(userdata, call, original->ns, original->name, on_rebind_keyring);
+}
+
+void reseal_open(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret_rebind *asked = request;
+
+	if (asked->reader && secret_is_generated(asked->original->name))
+		reseal_rebind(call, request, userdata);
+	else
+		bus_call_failf(call, FAILURE_REFUSED, NULL, "cannot read secret %s/%s: %s",
+			       asked->original->ns, asked->original->name,
+			       asked->reader ? "it belongs to no project"
+					     : "the request has no key");
 }
 
 void reseal_lend(struct bus_call *call, void *request, void *userdata)

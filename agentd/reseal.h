@@ -9,6 +9,8 @@
 void reseal_serve(struct bus_call *call, void *request, void *userdata);
 /* Serves agentd.rebind in the same way. */
 void reseal_rebind(struct bus_call *call, void *request, void *userdata);
+/* Serves agentd.open. */
+void reseal_open(struct bus_call *call, void *request, void *userdata);
 /* Serves agentd.compare. */
 void reseal_compare(struct bus_call *call, void *request, void *userdata);
 /* Serves agentd.lend and agentd.lend.gateway in the same way. */

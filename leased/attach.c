@@ -290,8 +290,13 @@ static void execute(struct attaching *a)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct deploy *record = execution_record(a->leased, a->deploy);
 
-	if (!record)
-		record = execution_new(a->leased, a->request)->rollout->record;
+	if (!record) {
+		struct rollout *rollout = execution_new(a->leased, a->request)->rollout;
+
+		rollout->signer =
+			codec_copy(&operator_record_schema, bus_call_signer(a->call)->record);
+		record = rollout->record;
+	}
 	if (record_check_namespace(record, a->ns, &failure) < 0) {
 		fail(a, &failure);
 		return;

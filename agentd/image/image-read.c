@@ -7,6 +7,7 @@
 /* The description of any image must fit into a probe. */
 #define VOLUMES_MAX 16
 #define VOLUME_PATH_MAX 256
+#define OWNERS_MAX 32
 
 static const char *text_at(const json_t *object, const char *key)
 {
@@ -126,6 +127,36 @@ static bool is_from_registry(const json_t *image, enum image_store store, const 
 	return digests > 1;
 }
 
+/* The engines also give a digest to a local image, under its former name or a placeholder. */
+static bool is_local_digest(const char *name)
+{
+	return strchr(name, '@') && (str_starts(name, "localhost/") ||
+				     str_starts(name, "moby-dangling@") || *name == '<');
+}
+
+static char **read_owners(const json_t *image)
+{
+	static const char *const lists[] = { "RepoTags", "RepoDigests" };
+	_cleanup_(strv_freep) char **owners = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+		const json_t *names = json_object_get(image, lists[i]);
+		const char *name = NULL;
+
+		for (size_t j = 0; (name = json_string_value(json_array_get(names, j))); j++) {
+			_cleanup_free_ char *ns = image_builder(name);
+
+			if (!ns && !is_local_digest(name))
+				return NULL;
+			if (ns && strv_count(owners) < OWNERS_MAX)
+				strv_push_unique(&owners, steal(ns));
+		}
+	}
+	if (!owners)
+		strv_push(&owners, xstrdup(IMAGE_OWNER_UNKNOWN));
+	return steal(owners);
+}
+
 struct image_seen *image_read(const json_t *image, const char *name, enum image_store store)
 {
 	const json_t *digests = json_object_get(image, "RepoDigests");
@@ -140,6 +171,9 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
 	seen->bytes = MAX2(json_integer_value(json_object_get(image, "Size")), 0);
 	seen->content = content_of(image, seen);
+	/* A tag shows the owner itself, except that Podman also finds an image by a short name. */
+	if (image_may_be_id(name) || strchr(name, '@') || store == STORE_PODMAN)
+		seen->owners = read_owners(image);
 	seen->inherits_env = inherits_env(image);
 	for (void *at = json_object_iter(volumes); at && strv_count(seen->volumes) < VOLUMES_MAX;
 	     at = json_object_iter_next(volumes, at))

@@ -2,21 +2,14 @@
  * namespaces share the names, so a deploy may only repeat what a name means on another machine. */
 #include "agentd/image/image.h"
 
-#define SHORT_ID_LENGTH 12 /* as the engines print an id */
-
 static bool is_hex(const char *name)
 {
 	return !name[strspn(name, "0123456789abcdef")];
 }
 
-static bool is_id(const char *name)
-{
-	return image_is_id(name) || (is_hex(name) && strlen(name) >= SHORT_ID_LENGTH);
-}
-
 bool naming_is_tag(const char *name)
 {
-	return !strchr(name, '@') && !is_id(name);
+	return !strchr(name, '@') && !image_may_be_id(name);
 }
 
 /* The engines take any other text after `@` for a tag, and an empty one for all tags. */
@@ -35,7 +28,7 @@ bool naming_is_pullable(const char *name)
  * would take `dir:srv` for a directory. */
 char *naming_full(const struct engine *engine, const char *name)
 {
-	return engine->podman && !is_id(name) ? image_qualified(name) : xstrdup(name);
+	return engine->podman && !image_may_be_id(name) ? image_qualified(name) : xstrdup(name);
 }
 
 /* Docker would answer for `db` with any image whose id begins with these letters. Podman stores a
@@ -45,12 +38,12 @@ char **naming_spellings(const struct engine *engine, const char *name)
 	char *full = naming_full(engine, name);
 	char **spellings = NULL;
 
-	if (is_hex(full) && !is_id(full)) {
+	if (is_hex(full) && !image_may_be_id(full)) {
 		free(full);
 		full = xasprintf("%s:latest", name);
 	}
 	strv_push(&spellings, full);
-	if (engine->podman && !is_id(name) && !registry_in_image(name))
+	if (engine->podman && !image_may_be_id(name) && !registry_in_image(name))
 		strv_push(&spellings, xasprintf("localhost/%s", name));
 	return spellings;
 }

@@ -99,5 +99,6 @@ void rollout_free(struct rollout *r)
 	free(r->outcome);
 	free(r->taken);
 	deploy_request_free(r->request);
+	operator_record_free(r->signer);
 	free(r);
 }

@@ -2,6 +2,7 @@
  * them. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/bus/scope.h"
 #include "lib/model/refit.h"
 #include "lib/model/approval.h"
 #include "lib/model/derived.h"
@@ -240,6 +241,39 @@ static enum phase_result refuse_unconfirmed(struct rollout *r)
 		r->ns, plan_fresh_volume(r->plan)->name);
 }
 
+static bool may_copy_any(const struct operator_record *signer, char *const *namespaces)
+{
+	for (; namespaces && *namespaces; namespaces++)
+		if (scope_may_copy(signer, *namespaces))
+			return true;
+	return false;
+}
+
+/* A stored revision was checked when it was deployed. */
+static enum phase_result check_images(struct rollout *r)
+{
+	const struct pairs *all = &r->plan->image_owners;
+
+	for (size_t i = 0; r->signer && r->request->manifest && i < all->count; i++) {
+		_cleanup_(strv_freep) char **owners = strv_split(all->items[i].value, " ");
+
+		if (may_copy_any(r->signer, owners))
+			continue;
+		if (!owners || streq(owners[0], IMAGE_OWNER_UNKNOWN))
+			return rollout_failf(
+				r, FAILURE_REFUSED, "use the image by its name",
+				"cannot deploy service %s: its image has no name that shows its "
+				"owner, and operator %s does not have every namespace",
+				all->items[i].key, r->signer->name);
+		return rollout_failf(r, FAILURE_REFUSED,
+				     "build the image in this project, or use one from a registry",
+				     "cannot deploy service %s: its image is a build of namespace "
+				     "%s, which operator %s may neither use nor branch",
+				     all->items[i].key, owners[0], r->signer->name);
+	}
+	return PHASE_DONE;
+}
+
 enum phase_result planning_check(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
@@ -251,7 +285,7 @@ enum phase_result planning_check(struct rollout *r)
 		return refuse(r);
 	if (planning_is_unconfirmed(r))
 		return refuse_unconfirmed(r);
-	if (secrets_check(r) == PHASE_FAILED)
+	if (check_images(r) == PHASE_FAILED || secrets_check(r) == PHASE_FAILED)
 		return PHASE_FAILED;
 	if (!r->plan->changes)
 		planning_unchanged(r);

@@ -310,7 +310,8 @@ struct rollout {
 	void *userdata;	  /* context for the functions in `ops` */
 	const char *self; /* this machine's id; borrowed */
 	struct deploy_request *request;
-	const char *ns;		   /* borrowed from the request */
+	struct operator_record *signer; /* of the request, or NULL */
+	const char *ns;			/* borrowed from the request */
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */

@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/model/operator.h"
 
 #define SERVICES_ALL "$SRV.>"
 /* Size limit for requests that operators may send. The largest valid request contains a 256 KiB
@@ -58,6 +59,7 @@ static void call_free(struct bus_call *call)
 	free(call->signer.operator_);
 	free(call->signer.key);
 	free(call->signer.creator);
+	operator_record_free(call->signer.record);
 	free(call);
 }
 

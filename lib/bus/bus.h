@@ -206,7 +206,8 @@ void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata);
 struct bus_signer {
 	char *operator_; /* NULL: the request is not signed */
 	char *key;
-	char *creator; /* of the schedule whose run has sent it, or NULL */
+	char *creator;			/* of the schedule whose run has sent it, or NULL */
+	struct operator_record *record; /* of `operator_`, or NULL */
 };
 /* The guard fills it in. It belongs to the call. */
 struct bus_signer *bus_call_signer(struct bus_call *call);

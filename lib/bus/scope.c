@@ -28,6 +28,11 @@ static bool may_branch(const struct operator_record *record, const char *ns)
 	       operator_list_matches(record->narrow->branch_from, ns);
 }
 
+bool scope_may_copy(const struct operator_record *record, const char *ns)
+{
+	return scope_has_namespace(record, ns) || may_branch(record, ns);
+}
+
 static const struct codec_field *field_find(const struct codec_schema *schema, const char *key)
 {
 	for (const struct codec_field *field = schema->fields; field->key; field++)
@@ -80,7 +85,7 @@ static size_t namespaces_of(enum subject_id subject, void *request,
 		{ inner_string(schema, request, "manifest", "namespace"), false },
 		{ inner_string(schema, request, "lineage", "source"), subject == SUBJECT_BRANCH },
 		{ inner_string(schema, request, "original", "namespace"),
-		  subject == SUBJECT_AGENT_REBIND },
+		  subject == SUBJECT_AGENT_REBIND || subject == SUBJECT_AGENT_OPEN },
 	};
 	size_t n = 0;
 
@@ -158,12 +163,12 @@ static int check_adoption(const struct operator_record *record,
 	return r < 0 ? r : check_listed(record, SUBJECT_VOLUME_ADOPT, owners, failure);
 }
 
-/* A comparison of secrets changes nothing, but it would confirm a guess of a value. */
+/* Opening or comparing a secret changes nothing, but it shows a value, or confirms a guess. */
 static bool only_shows(enum subject_id subject)
 {
 	return subject == SUBJECT_AGENT_LOGS ||
 	       (subjects[subject].effect == REQUEST_READS && subject != SUBJECT_AGENT_COMPARE &&
-		subject != SUBJECT_ALERT_TEST);
+		subject != SUBJECT_AGENT_OPEN && subject != SUBJECT_ALERT_TEST);
 }
 
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
@@ -281,12 +286,24 @@ char *scope_text(const struct operator_record *record)
 	return operator_only_reads(record) ? xasprintf("%s (read-only)", list) : steal(list);
 }
 
-void scope_sign_request(enum subject_id subject, void *request, const char *operator_)
+static void sign_object(const struct codec_schema *schema, void *object, const char *operator_)
 {
-	char **field = string_of(subjects[subject].request, request, "operator");
+	char **field = object ? string_of(schema, object, "operator") : NULL;
 
 	if (!field)
 		return;
 	free(*field);
 	*field = xstrdup(operator_);
+}
+
+void scope_sign_request(enum subject_id subject, void *request, const char *operator_)
+{
+	const struct codec_schema *schema = subjects[subject].request;
+
+	sign_object(schema, request, operator_);
+	/* An object with a signature keeps its operator, for whom that signature is checked. */
+	for (const struct codec_field *field = schema->fields; field->key; field++)
+		if (field->type == CODEC_POINTER && !field_find(field->schema, "signature"))
+			sign_object(field->schema, *(void **)((char *)request + field->offset),
+				    operator_);
 }

@@ -8,6 +8,8 @@
 /* Whether the operator has namespace `ns`, or every namespace if `ns` is NULL. A read-only operator
  * has the namespaces that it may see. */
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
+/* Whether the operator has the namespace, or may branch it. */
+bool scope_may_copy(const struct operator_record *record, const char *ns);
 /* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or
  * a negative errno with `failure` set. */
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
@@ -25,8 +27,8 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
  * result. */
 char *scope_text(const struct operator_record *record);
 
-/* Sets the request's `operator` field to the authenticated operator, replacing the client's
- * value. */
+/* Sets the `operator` field of the request, and of the objects in it, to the authenticated
+ * operator, replacing the client's value. */
 void scope_sign_request(enum subject_id subject, void *request, const char *operator_);
 
 #endif

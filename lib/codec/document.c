@@ -70,6 +70,7 @@ struct node *node_new(const struct node *like, enum node_type type)
 			       .file = like->file,
 			       .line = like->line,
 			       .column = like->column,
+			       .uses = like->uses,
 			       .type = type,
 			       .text = "",
 			       .plain = true };

@@ -28,6 +28,8 @@ struct node {
 	/* Set if `text` has the value of a variable, which may be a password: the text as it was
 	 * written. */
 	const char *written;
+	const struct uses
+		*uses; /* the variables at this position, for the reader of Compose files */
 	struct node **items;
 	size_t count;
 	struct map *index; /* of a large map, made on demand */
@@ -43,7 +45,8 @@ char *document_keep(struct document *document, char *text);
 /* Once this is true, copies lack their items, and no tree of the document may be used. */
 bool document_is_full(const struct document *document);
 
-/* A new node has the document and the position of `like`. Keys and texts are borrowed. */
+/* A new node has the document, the position and the `uses` of `like`. Keys and texts are borrowed.
+ */
 struct node *node_new(const struct node *like, enum node_type type);
 struct node *node_string(const struct node *like, const char *text);
 struct node *node_copy(const struct node *node);

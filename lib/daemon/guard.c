@@ -300,8 +300,10 @@ static void decide(struct checking *c, const struct operator_record *record)
 		checking_free(c);
 		return;
 	}
-	*bus_call_signer(c->call) = (struct bus_signer){ .operator_ = xstrdup(c->operator_),
-							 .key = xstrdup(operator_key(record)) };
+	*bus_call_signer(c->call) =
+		(struct bus_signer){ .operator_ = xstrdup(c->operator_),
+				     .key = xstrdup(operator_key(record)),
+				     .record = codec_copy(&operator_record_schema, record) };
 	if (check(c, record, now_usec, &failure) < 0 || !c->schedule) {
 		conclude(c, c->operator_, &failure);
 	} else if (schedule_is_job(c->schedule)) {

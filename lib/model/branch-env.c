@@ -2,6 +2,7 @@
 #include "lib/model/branch-env.h"
 
 #include "lib/base/str.h"
+#include "lib/model/secret.h"
 
 const char *branch_env_name(const char *key)
 {
@@ -21,6 +22,24 @@ void branch_env_inherit(struct pairs *env, const struct pairs *earlier)
 		if (!pairs_get(&own, key) && !pairs_get(&own, branch_env_name(key)))
 			pairs_add(env, key, earlier->items[i].value);
 	}
+}
+
+const char *branch_env_get(const struct pairs *env, const char *service, const char *name)
+{
+	_cleanup_free_ char *specific = xasprintf("%s/%s", service, name);
+
+	return pairs_get(env, specific) ?: pairs_get(env, name);
+}
+
+bool branch_env_loses_secrets(const struct manifest *before, const struct manifest *after)
+{
+	for (size_t i = 0; after->n_services && i < before->n_services; i++)
+		for (const struct setting *at = NULL;
+		     (at = service_secret(&before->services[i], at));)
+			if (str_starts(at->secret, SECRET_OF_BRANCH) &&
+			    !secret_pinned(after, at->secret))
+				return true;
+	return false;
 }
 
 static bool applies(const struct pairs *env, const char *key, const struct service *service)

@@ -5,6 +5,7 @@
 #include "lib/model/registry.h"
 
 #define HUB "docker.io/"
+#define SHORT_ID_LENGTH 12 /* as the engines print an id */
 
 static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, image, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -24,6 +25,8 @@ static const struct codec_field image_seen_fields[] = {
 	      .note = "when it last got a tag on this machine"),
 	FIELD(struct image_seen, bytes, CODEC_INT, .flags = CODEC_OMIT, .note = "its size"),
 	FIELD(struct image_seen, volumes, CODEC_STRV, .note = "paths that it declares as volumes"),
+	FIELD(struct image_seen, owners, CODEC_STRV,
+	      .note = "namespaces that have built it, if it has no other name; *: it has no name"),
 	FIELD(struct image_seen, passed_over, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the namespace has started a newer build here, which did not get the name"),
 	FIELD_END,
@@ -35,6 +38,22 @@ const struct codec_schema image_seen_schema = SCHEMA(image_seen);
 bool image_is_id(const char *name)
 {
 	return str_starts(name, "sha256:");
+}
+
+bool image_may_be_id(const char *name)
+{
+	return image_is_id(name) ||
+	       (!name[strspn(name, "0123456789abcdef")] && strlen(name) >= SHORT_ID_LENGTH);
+}
+
+char *image_builder(const char *name)
+{
+	if (!str_starts(name, IMAGE_BUILT))
+		return NULL;
+	name += strlen(IMAGE_BUILT);
+	/* An off-site restore names an image without a namespace. */
+	return strchr(name, '/') ? xstrndup(name, strcspn(name, "/"))
+				 : xstrdup(IMAGE_OWNER_UNKNOWN);
 }
 
 void image_split(const char *reference, char **ret_repository, char **ret_tag)

@@ -20,6 +20,9 @@ struct image_seen {
 	int64_t tagged_ms; /* when it last got a tag on this machine; 0: unknown */
 	int64_t bytes;	   /* its size in the engine; 0: unknown */
 	char **volumes;	   /* the paths of its VOLUME instructions */
+	/* The namespaces that have built it, unless it also has another name. An image without any
+	 * name has IMAGE_OWNER_UNKNOWN. */
+	char **owners;
 	bool passed_over;  /* the asking namespace has started a newer build here, without the name
 			    */
 	bool inherits_env; /* not encoded: it declares a variable without a value */
@@ -28,13 +31,18 @@ DEFINE_MODEL(image_seen);
 
 /* The beginning of the names of the images that `ployzctl deploy` builds. No registry has them. */
 #define IMAGE_BUILT "localhost/ployz/"
-#define IMAGE_BUILT_DIGITS 16 /* of the id, which are the tag of such an image */
+#define IMAGE_BUILT_DIGITS 16	/* of the id, which are the tag of such an image */
+#define IMAGE_OWNER_UNKNOWN "*" /* only the scope of every namespace matches it */
 #define NEXT_BUILD                                                                        \
 	"start a machine that has it, or run `ployzctl deploy` in the Compose project's " \
 	"directory to build it again"
 
 /* Whether `name` is an image id rather than a name. */
 bool image_is_id(const char *name);
+/* Whether the engines take `name` for an id, also without its prefix or its end. */
+bool image_may_be_id(const char *name);
+/* Returns the namespace in the name of a built image, or else NULL. The caller frees it. */
+char *image_builder(const char *name);
 /* Splits a reference into repository and tag; both are owned by the caller. */
 void image_split(const char *reference, char **ret_repository, char **ret_tag);
 /* Returns the name with `docker.io` unless it begins with a registry. The caller frees it. */

@@ -41,7 +41,8 @@ static const struct codec_field member_fields[] = {
 	FIELD_KEY(struct member, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR,
 		  .note = "operator who wrote this entry; absent: the machine itself"),
 	FIELD(struct member, wiped, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "it is removed, and an operator has stated that its disk was wiped"),
+	      .note = "it is removed, and an operator has stated that its disk was wiped, or has "
+		      "dismissed the note about its secrets"),
 	FIELD(struct member, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };

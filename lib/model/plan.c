@@ -277,6 +277,9 @@ static const struct codec_field plan_fields[] = {
 	FIELD_LIST(struct plan, spares, n_spares, CODEC_LIST, &plan_image_schema,
 		   .note = "images to copy after the commit, each to the first of its targets that "
 			   "takes it"),
+	FIELD(struct plan, image_owners, CODEC_PAIRS,
+	      .note = "for a service with a build of other namespaces, their names, separated by "
+		      "spaces"),
 	FIELD(struct plan, unresolved, CODEC_STRV,
 	      .note = "services without slots whose committed image id is of another name"),
 	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,

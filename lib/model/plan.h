@@ -171,6 +171,9 @@ struct plan {
 	 * `targets` are the machines to try, the best first. */
 	struct plan_image *spares;
 	size_t n_spares;
+	/* For a service with another namespace's build: the namespaces, separated by spaces, of
+	 * which the operator needs one. */
+	struct pairs image_owners;
 	char **unresolved; /* services without slots whose committed image id is of another name */
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;

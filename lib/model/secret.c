@@ -15,6 +15,13 @@
 #define VERSION .flags = CODEC_REQUIRED, .min = 1, .max = INT64_MAX
 #define OPERATOR(type) \
 	FIELD_KEY(type, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR)
+#define KNOWN_TO(type)                                                                          \
+	FIELD(type, known_to, CODEC_STRV,                                                       \
+	      .note = "removed machines that could decrypt the same value in another version; " \
+		      "MACHINE PART: only such parts of it")
+#define BY_HAND(type)                                         \
+	FIELD(type, by_hand, CODEC_BOOL, .flags = CODEC_OMIT, \
+	      .note = "a branch prefers it to the files of its project")
 #define RECIPIENTS(type) FIELD_LIST(type, recipients, n_recipients, CODEC_LIST, &recipient_schema)
 
 static int name_decode(const struct codec_value *value, void *at)
@@ -89,8 +96,8 @@ static const struct codec_field secret_version_fields[] = {
 	RECIPIENTS(struct secret_version),
 	OPERATOR(struct secret_version),
 	FIELD(struct secret_version, since, CODEC_STRING),
-	FIELD(struct secret_version, known_to, CODEC_STRV,
-	      .note = "removed machines that could decrypt the same value in another version"),
+	KNOWN_TO(struct secret_version),
+	BY_HAND(struct secret_version),
 	FIELD_END,
 };
 const struct codec_schema secret_version_schema = SCHEMA(secret_version);
@@ -121,8 +128,8 @@ static const struct codec_field secret_set_fields[] = {
 	      .note = "the version in use, which is not dropped to make room"),
 	FIELD(struct secret_set, origin, CODEC_ENUM, .flags = CODEC_OMIT, .names = origin_names,
 	      .note = "copied: the value is that of a branch's source; absent: own"),
-	FIELD(struct secret_set, known_to, CODEC_STRV,
-	      .note = "removed machines that could decrypt the same value in another version"),
+	KNOWN_TO(struct secret_set),
+	BY_HAND(struct secret_set),
 	FIELD(struct secret_set, content, CODEC_ENUM, .flags = CODEC_OMIT, .names = content_names,
 	      .note = "from agentd.rebind: the value has a certificate with its private key"),
 	FIELD_END,
@@ -135,6 +142,8 @@ static const struct codec_field secret_rebind_fields[] = {
 	FIELD(struct secret_rebind, original, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &secret_set_schema,
 	      .note = "a stored version of the secret of another namespace"),
+	FIELD(struct secret_rebind, reader, CODEC_STRING,
+	      .note = "for agentd.open: a public key; X25519, base64"),
 	FIELD_END,
 };
 const struct codec_schema secret_rebind_schema = SCHEMA(secret_rebind);
@@ -195,6 +204,12 @@ static const struct codec_field sealed_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema sealed_schema = SCHEMA(sealed);
+
+bool secret_is_generated(const char *name)
+{
+	return str_starts(name, SECRET_OF_PROJECT) || str_starts(name, SECRET_OF_BRANCH) ||
+	       streq(name, SECRET_USES);
+}
 
 char *recipient_operator(const char *machine)
 {
@@ -365,6 +380,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 		.operator_ = xstrdup(set->operator_),
 		.since = xstrdup(now),
 		.known_to = strv_copy(set->known_to),
+		.by_hand = set->by_hand,
 	};
 	secret->last = set->version;
 	secret->origin = set->origin;

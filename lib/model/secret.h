@@ -14,6 +14,13 @@
 #define TLS_NAMESPACE "_tls"
 #define TLS_KEY "key"
 
+/* The secrets that ployzctl makes of variables and files. agentd.open gives only these. */
+#define SECRET_OF_PROJECT "compose-"	 /* begins the names of those of a Compose project */
+#define SECRET_OF_BRANCH "ployz-branch-" /* replaces that prefix if a value is the branch's own */
+#define SECRET_BRANCH_ENV SECRET_OF_BRANCH "env" /* the env file of a branch */
+#define SECRET_USES "ployz-variable-uses"	 /* where a project's variables are in its values */
+bool secret_is_generated(const char *name);
+
 /* A recipient that can decrypt one version of a secret. */
 struct recipient {
 	char *to;	  /* a machine's id, or `operator.<machine>`; see recipient_operator */
@@ -26,8 +33,12 @@ struct secret_version {
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
-	char *since;	 /* RFC 3339 */
-	char **known_to; /* removed machines that could decrypt the same value in another version */
+	char *since; /* RFC 3339 */
+	/* The removed machines that could decrypt the same value in another version. If a machine
+	 * knows only parts of it, each has a further item, `MACHINE FIELD` or `MACHINE VARIABLE in
+	 * FIELD`. */
+	char **known_to;
+	bool by_hand; /* `secret set` has stored it, under a name that deploys use too */
 };
 /* Where the last version came from. The first releases did not record it. */
 enum secret_origin { SECRET_UNKNOWN, SECRET_OWN, SECRET_COPIED };
@@ -63,13 +74,15 @@ struct secret_set {
 	int64_t keep;	 /* the version in use, which is not dropped; 0: none */
 	int origin;	 /* enum secret_origin */
 	char **known_to; /* as in struct secret_version */
+	bool by_hand;	 /* likewise */
 	int content;	 /* enum secret_content; only in the answer of agentd.rebind */
 };
-/* agentd.rebind: the answer is a request for leased.secret.set. */
+/* agentd.rebind, agentd.open: the answer is a request for leased.secret.set. */
 struct secret_rebind {
 	char *ns;	 /* of the new secret, which has the name of the original */
 	int64_t version; /* of the new secret */
 	struct secret_set *original;
+	char *reader; /* agentd.open: the public key of the only recipient */
 };
 /* agentd.compare: both are sealed to the machine, and belong to one namespace. */
 struct secret_compare {

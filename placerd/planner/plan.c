@@ -480,6 +480,19 @@ static void warn_inherited(struct plan *plan, const struct plan_input *input,
 				    "these settings of a newer ployzctl stay: %s", names));
 }
 
+/* A released ployzctl, which sends no `derived`, gives a branch the values of the files. */
+static void check_own_values(struct plan *plan, const struct plan_input *input)
+{
+	if (input->manifest->derived || !input->before || !input->head || !input->head->lineage ||
+	    !branch_env_loses_secrets(input->before, input->manifest))
+		return;
+	*array_add(plan->refusals, plan->n_refusals) = (struct plan_refusal){
+		.message = xasprintf(
+			"cannot apply the values of branch %s: this ployzctl is too old", plan->ns),
+		.hint = xstrdup("use the cluster's version of ployzctl"),
+	};
+}
+
 /* The derived keys stay in the manifest while a machine would not find them beside it. */
 struct plan *plan_make(const struct plan_input *input)
 {
@@ -498,6 +511,7 @@ struct plan *plan_make(const struct plan_input *input)
 		derived_apply(manifest, derived);
 	}
 	plan = make(&completed);
+	check_own_values(plan, input);
 	if (derived && !input->manifest->derived)
 		warn_inherited(plan, input, manifest);
 	plan->derived = steal(derived);

@@ -1,7 +1,7 @@
 /* The verbs `context`, `operator`, `secret` and `registry`: who may act on the cluster, and who can
  * decrypt its secrets.
  *
- * It may use syntax/, ployzctl/ and lib/. */
+ * It may use syntax/, ployzctl/, compose/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
 #define PLOYZ_PLOYZCTL_ACCESS_H
 
@@ -66,14 +66,21 @@ int secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
  * an error */
 
 struct secret_copies;
-/* Seals the secrets of `source` for the manifest's namespace, and makes the manifest refer to those
- * versions. Nothing is stored yet. Without `replace_own`, it refuses to copy a secret in place of a
- * removed one that had its own value. The caller frees *ret in every case. */
-int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
-		      bool replace_own, struct secret_copies **ret);
-/* The same for the secrets in `list`, which need not be in the store. It adds to the list. */
-int secret_copies_from(struct ployzctl *ctl, struct secrets *list, const char *source,
-		       struct manifest *manifest, bool replace_own, struct secret_copies **ret);
+struct secret_copying {
+	const char *source;
+	bool replace_own; /* copy a secret also in place of a removed one that had its own value */
+	char *const *left_out; /* the caller provides these, or the manifest no longer needs them */
+	char *const *by_hand;  /* these are the own values of a source that is a branch too */
+};
+/* Seals the source's secrets in `list`, which need not be in the store, for the manifest's
+ * namespace, and makes the manifest refer to those versions. `own` has the secrets of that
+ * namespace. Nothing is stored yet. The caller frees *ret in every case. */
+int secret_copies_new(struct ployzctl *ctl, const struct secrets *list, const struct secrets *own,
+		      const struct secret_copying *how, struct manifest *manifest,
+		      struct secret_copies **ret);
+/* Adds a version to those that are stored. With `is_new`, secret_copies_undo() removes its secret.
+ */
+void secret_copies_add(struct secret_copies *copies, const struct secret_set *set, bool is_new);
 int secret_copies_store(struct secret_copies *copies);
 /* Removes the secrets that it has stored. */
 void secret_copies_undo(struct secret_copies *copies);
@@ -98,6 +105,9 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
  * the store has lost that release. */
 int secrets_running_release(struct ployzctl *ctl, const struct head *head, struct release **ret,
 			    struct failure *failure);
+
+/* Warns if a secret of a branch has no effect on its manifest. */
+void secret_warn_unused(const struct manifest *manifest, const char *name);
 
 /* A value that is being stored as the next version of a secret. */
 struct secret_input {
@@ -197,6 +207,10 @@ void additions_report(struct ployzctl *ctl, const struct keyring *keyring, const
  * `releases` maps each namespace to its committed struct release. */
 void disclosure_note(const struct keyring *keyring, const struct map *releases, const char *machine,
 		     struct problem_list *notes);
+/* Return the removed machines that know the version, and the parts of it that one of them knows,
+ * which is NULL if it knows all. The caller owns the lists. */
+char **disclosure_machines(const struct ployzctl *ctl, const struct secret_version *version);
+char **disclosure_parts(const struct secret_version *version, const char *machine);
 /* Adds the removed machines that know `original` to the list of a new version with its value. */
 void disclosure_inherit(struct ployzctl *ctl, const struct secret_version *original,
 			char ***known_to);

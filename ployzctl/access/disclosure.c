@@ -1,7 +1,6 @@
 /* Finds the secrets whose values are on the disk of a removed machine, with the key for them. */
 #include "lib/model/alert.h"
 #include "lib/model/offsite.h"
-#include "lib/model/support.h"
 #include "ployzctl/access/access.h"
 
 enum use { USE_SERVICE, USE_REGISTRY, USE_ALERT, USE_OFFSITE, USE_GATEWAY, USE_COUNT };
@@ -28,31 +27,58 @@ static enum use use_of(const struct secret *secret)
 	return USE_SERVICE;
 }
 
+char **disclosure_parts(const struct secret_version *version, const char *machine)
+{
+	char **parts = NULL;
+
+	for (char **item = version->known_to; item && *item; item++)
+		if (str_starts(*item, machine) && (*item)[strlen(machine)] == ' ')
+			strv_push(&parts, xstrdup(*item + strlen(machine) + 1));
+	return parts;
+}
+
+/* Returns whether the release uses the version, and adds the variables that the machine knows. */
+static bool add_variables(const struct secret *secret, const struct secret_version *version,
+			  const struct release *release, const char *machine, char ***variables)
+{
+	size_t count = 0;
+	_cleanup_free_ struct setting **users =
+		secrets_references(release->manifest, secret->name, version->version, &count);
+	_cleanup_(strv_freep) char **parts = count ? disclosure_parts(version, machine) : NULL;
+
+	for (char **part = parts; part && *part; part++)
+		strv_push_unique(variables, xstrdup(*part));
+	for (size_t i = 0; !parts && i < count; i++)
+		if (users[i]->field)
+			strv_push_unique(variables, xstrdup(users[i]->field));
+	return count > 0;
+}
+
 /* A service uses the version that its deploy has pinned; the daemons use the last one. */
 static bool is_disclosed(const struct secret *secret, const struct release *release,
-			 const char *machine)
+			 const char *machine, char ***variables)
 {
+	bool disclosed = false;
+
 	for (size_t i = 0; i < secret->n_versions; i++) {
 		const struct secret_version *version = &secret->versions[i];
-		size_t users = 0;
 
 		if (!secret_is_known_to(version, machine))
 			continue;
-		if (use_of(secret) != USE_SERVICE && i + 1 == secret->n_versions)
-			return true;
-		if (release)
-			free(secrets_references(release->manifest, secret->name, version->version,
-						&users));
-		if (users)
-			return true;
+		disclosed |= use_of(secret) != USE_SERVICE && i + 1 == secret->n_versions;
+		disclosed |= release && add_variables(secret, version, release, machine, variables);
 	}
-	return false;
+	return disclosed;
 }
 
-static char *label_of(const struct secret *secret)
+static char *label_of(const struct secret *secret, char *const *variables)
 {
+	_cleanup_free_ char *names = strv_join(variables, ", ");
+
 	if (use_of(secret) == USE_GATEWAY)
 		return xstrdup("the keys of the certificates");
+	if (variables)
+		return xasprintf("%s/%s (%s)", secret->ns, secret->name, names);
 	return xasprintf("%s/%s", secret->ns, registry_host(secret->name) ?: secret->name);
 }
 
@@ -64,10 +90,11 @@ void disclosure_note(const struct keyring *keyring, const struct map *releases, 
 
 	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));) {
 		const struct secret *secret = i->value;
+		_cleanup_(strv_freep) char **variables = NULL;
 
-		if (!is_disclosed(secret, map_get(releases, secret->ns), machine))
+		if (!is_disclosed(secret, map_get(releases, secret->ns), machine, &variables))
 			continue;
-		strv_push(&labels, label_of(secret));
+		strv_push(&labels, label_of(secret, variables));
 		strv_push_unique(&steps, xstrdup(renewals[use_of(secret)]));
 	}
 	if (!labels)
@@ -75,17 +102,18 @@ void disclosure_note(const struct keyring *keyring, const struct map *releases, 
 	strv_sort(labels);
 	list = strv_join(labels, ", ");
 	step = strv_join(steps, "; ");
-	problem_add(
-		notes, PROBLEM_SECRETS_DISCLOSED, OBJECT_OF(machine),
-		next_step_new(
-			"if its disk was wiped, run `ployzctl machine rm %s --wiped`; otherwise %s",
-			machine, step),
-		"the removed machine %s could decrypt secrets that are in use: %s", machine, list);
+	problem_add(notes, PROBLEM_SECRETS_DISCLOSED, OBJECT_OF(machine),
+		    next_step_new("if its disk was wiped, run `ployzctl machine rm %s --wiped`; "
+				  "otherwise %s; if the remaining values are not confidential, run "
+				  "`ployzctl machine rm %s --dismiss`",
+				  machine, step, machine),
+		    "the removed machine %s could decrypt secrets that are in use: %s", machine,
+		    list);
 }
 
 /* --- new versions with an old value */
 
-static char **knowing(const struct ployzctl *ctl, const struct secret_version *version)
+char **disclosure_machines(const struct ployzctl *ctl, const struct secret_version *version)
 {
 	char **machines = NULL;
 
@@ -103,25 +131,26 @@ static char **knowing(const struct ployzctl *ctl, const struct secret_version *v
 void disclosure_inherit(struct ployzctl *ctl, const struct secret_version *original,
 			char ***known_to)
 {
-	_cleanup_(strv_freep) char **machines = knowing(ctl, original);
-	_cleanup_json_ json_t *status = NULL;
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+	_cleanup_(strv_freep) char **machines = disclosure_machines(ctl, original);
 
-	if (!machines || await_status(ctl, ctl->machine, "leased", REQUEST_USEC, &status) < 0)
+	if (!machines || !features_here(ctl, "leased", FEATURE_REVOCATION))
 		return;
-	pairs_add(&needs, feature_name(FEATURE_REVOCATION), "it");
-	support_add_status(&support, ctl->machine, status, NULL);
-	if (support_check(&support, &needs, NULL) != 0)
-		return;
-	for (char **machine = machines; *machine; machine++)
-		strv_push_unique(known_to, xstrdup(*machine));
+	for (char **machine = machines; *machine; machine++) {
+		_cleanup_(strv_freep) char **parts = disclosure_parts(original, *machine);
+
+		if (strv_contains(*known_to, *machine))
+			continue;
+		strv_push(known_to, xstrdup(*machine));
+		for (char **part = parts; part && *part; part++)
+			strv_push(known_to, xasprintf("%s %s", *machine, *part));
+	}
 }
 
 void disclosure_compare(struct ployzctl *ctl, const struct secret *secret, struct secret_set *set)
 {
 	for (size_t i = 0; secret && i < secret->n_versions; i++) {
-		_cleanup_(strv_freep) char **machines = knowing(ctl, &secret->versions[i]);
+		_cleanup_(strv_freep) char **machines =
+			disclosure_machines(ctl, &secret->versions[i]);
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		const int r =
 			machines ? secrets_compare(ctl, &secret->versions[i], set, &failure) : 0;

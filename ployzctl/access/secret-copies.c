@@ -6,6 +6,7 @@ struct secret_copies {
 	struct ployzctl *ctl;
 	struct secret_set *requests;
 	size_t n_requests, sent;
+	char **existing; /* the secrets that had a version before */
 };
 
 static int read_all(struct ployzctl *ctl, const char *ns, struct secrets *list)
@@ -46,7 +47,7 @@ static int add_request(struct secret_copies *copies, const struct secret *secret
 				       .sealed = version->sealed,
 				       .recipients = version->recipients,
 				       .n_recipients = version->n_recipients };
-	const struct secret_rebind request = { (char *)about->ns, about->version, &original };
+	const struct secret_rebind request = { (char *)about->ns, about->version, &original, NULL };
 
 	if (await_answer(copies->ctl, SUBJECT_AGENT_REBIND, &request, CHANGE_USEC, &set, &failure) <
 	    0)
@@ -107,15 +108,18 @@ static int by_version(const void *a, const void *b)
 }
 
 /* Fails if the source has lost a version that its manifest uses. */
-static int check_references(const struct secrets *all, const char *source,
+static int check_references(const struct secrets *all, const struct secret_copying *how,
 			    struct manifest *manifest)
 {
+	const char *source = how->source;
+
 	for (size_t i = 0; i < manifest->n_services; i++)
 		for (struct setting *at = NULL;
 		     (at = service_any_secret(&manifest->services[i], at));) {
 			const struct secret *secret = secrets_find(all, source, at->secret);
 
-			if (!secret || !secret_version(secret, at->version))
+			if (!strv_contains(how->left_out, at->secret) &&
+			    (!secret || !secret_version(secret, at->version)))
 				return session_refuse(
 					FAILURE_REFUSED, "store it again, and deploy the source",
 					"cannot copy secret %s/%s: version %lld no longer exists",
@@ -126,17 +130,18 @@ static int check_references(const struct secrets *all, const char *source,
 
 /* Removing a branch removes its secrets. One that was its own kept the source's value away from it,
  * so the next branch of that name gets that value only on request. */
-static int check_removed(const struct secrets *all, const char *source, const char *ns)
+static int check_removed(const struct secrets *all, const struct secrets *own, const char *source,
+			 const char *ns)
 {
 	int code = 0;
 
-	for (size_t i = 0; i < all->count; i++) {
-		const struct secret *removed = all->items[i];
+	for (size_t i = 0; i < own->count; i++) {
+		const struct secret *removed = own->items[i];
 		const struct secret *original = secrets_find(all, source, removed->name);
 		_cleanup_free_ char *command = NULL, *hint = NULL;
 
-		if (!streq(removed->ns, ns) || removed->n_versions || !original ||
-		    !original->n_versions || removed->origin == SECRET_COPIED)
+		if (str_starts(removed->name, SECRET_OF_BRANCH) || removed->n_versions ||
+		    !original || !original->n_versions || removed->origin == SECRET_COPIED)
 			continue;
 		command = secret_set_command(ns, removed->name);
 		if (removed->origin == SECRET_UNKNOWN) {
@@ -155,40 +160,40 @@ static int check_removed(const struct secrets *all, const char *source, const ch
 	return code;
 }
 
-int secret_copies_from(struct ployzctl *ctl, struct secrets *list, const char *source,
-		       struct manifest *manifest, bool replace_own, struct secret_copies **ret)
+int secret_copies_new(struct ployzctl *ctl, const struct secrets *list, const struct secrets *own,
+		      const struct secret_copying *how, struct manifest *manifest,
+		      struct secret_copies **ret)
 {
 	struct secret_copies *copies = *ret = xcalloc(1, sizeof(*copies));
-	int code = read_all(ctl, manifest->ns, list);
+	int code = check_references(list, how, manifest);
 
 	copies->ctl = ctl;
-	if (!code)
-		code = check_references(list, source, manifest);
-	if (!code && !replace_own)
-		code = check_removed(list, source, manifest->ns);
+	if (!code && !how->replace_own)
+		code = check_removed(list, own, how->source, manifest->ns);
 	for (size_t i = 0; !code && i < list->count; i++) {
 		const struct secret *secret = list->items[i];
-		const struct secret *own = secrets_find(list, manifest->ns, secret->name);
+		const struct secret *stored = secrets_find(own, manifest->ns, secret->name);
 
-		if (!streq(secret->ns, source) || !secret->n_versions)
+		if (!streq(secret->ns, how->source) || !secret->n_versions ||
+		    strv_contains(how->left_out, secret->name))
 			continue;
-		if (own && own->n_versions)
-			keep_secret(own, manifest);
+		if (stored && stored->n_versions && !streq(secret->name, SECRET_USES))
+			keep_secret(stored, manifest);
 		else
-			code = add_secret(copies, secret, own ? own->last : 0, manifest);
+			code = add_secret(copies, secret, stored ? stored->last : 0, manifest);
 	}
+	for (size_t i = 0; i < copies->n_requests; i++)
+		copies->requests[i].by_hand = strv_contains(how->by_hand, copies->requests[i].name);
 	if (copies->n_requests)
 		qsort(copies->requests, copies->n_requests, sizeof(*copies->requests), by_version);
 	return code;
 }
 
-int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
-		      bool replace_own, struct secret_copies **ret)
+void secret_copies_add(struct secret_copies *copies, const struct secret_set *set, bool is_new)
 {
-	_cleanup_(secrets_clear) struct secrets list = { 0 };
-
-	return read_all(ctl, source, &list)
-		       ?: secret_copies_from(ctl, &list, source, manifest, replace_own, ret);
+	codec_copy_into(&secret_set_schema, array_add(copies->requests, copies->n_requests), set);
+	if (!is_new)
+		strv_push(&copies->existing, xstrdup(set->name));
 }
 
 int secret_copies_store(struct secret_copies *copies)
@@ -223,7 +228,7 @@ void secret_copies_undo(struct secret_copies *copies)
 	for (size_t i = 0; i < copies->sent; i++) {
 		const struct secret_set *set = &copies->requests[i];
 
-		if (strv_contains(removed, set->name))
+		if (strv_contains(removed, set->name) || strv_contains(copies->existing, set->name))
 			continue;
 		strv_push(&removed, xstrdup(set->name));
 		remove_one(copies->ctl, set->ns, set->name);
@@ -236,6 +241,7 @@ void secret_copies_free(struct secret_copies *copies)
 		return;
 	for (size_t i = 0; i < copies->n_requests; i++)
 		codec_clear(&secret_set_schema, &copies->requests[i]);
+	strv_free(copies->existing);
 	free(copies->requests);
 	free(copies);
 }

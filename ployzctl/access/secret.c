@@ -5,6 +5,7 @@
 
 #include "lib/codec/text.h"
 #include "ployzctl/access/access.h"
+#include "ployzctl/compose/compose.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
@@ -147,6 +148,15 @@ static int send_version(const struct secret_input *set, const struct secret *bef
 				      "run `ployzctl status` to check the machines",
 				      "cannot seal secret %s/%s: no machine has published a key",
 				      set->ns, set->name);
+	if (str_starts(set->name, SECRET_OF_PROJECT)) {
+		request->by_hand = features_here(set->ctl, "leased", FEATURE_VALUES);
+		if (!request->by_hand && running)
+			terminal_line(stderr,
+				      "warning: the next deploy of the Compose project replaces "
+				      "this value, also in a branch; store it again after the "
+				      "upgrade of machine %s",
+				      set->ctl->machine);
+	}
 	disclosure_compare(set->ctl, before, request);
 	return change(set->ctl, SUBJECT_SECRET_SET, request, ret);
 }
@@ -174,6 +184,30 @@ int secrets_running_release(struct ployzctl *ctl, const struct head *head, struc
 	return 0;
 }
 
+/* The manifest of a branch has another name for a secret of the project with an own value. */
+void secret_warn_unused(const struct manifest *manifest, const char *name)
+{
+	_cleanup_(strv_freep) char **used = NULL;
+	_cleanup_free_ char *names = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (const struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			strv_push_unique(&used,
+					 str_starts(at->secret, SECRET_OF_BRANCH)
+						 ? xasprintf(SECRET_OF_PROJECT "%s",
+							     at->secret + strlen(SECRET_OF_BRANCH))
+						 : xstrdup(at->secret));
+	if (strv_contains(used, name) || registry_host(name) || streq(name, SECRET_BRANCH_ENV))
+		return;
+	names = strv_join(used, ", ");
+	terminal_line(
+		stderr,
+		"warning: no service of the branch uses secret %s/%s; %s%s%sto replace variables, "
+		"store an env file with `ployzctl secret set %s/" SECRET_BRANCH_ENV "`",
+		manifest->ns, name, used ? "it uses " : "", names, used ? "; " : "", manifest->ns);
+}
+
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
  * the next deploy would consider them unchanged, and they would keep the old value. */
 static int send_after_running(const struct secret_input *set, const struct secret *before,
@@ -189,6 +223,8 @@ static int send_after_running(const struct secret_input *set, const struct secre
 	if (!release)
 		return send_version(set, before, snapshot, version + SECRET_VERSIONS_SKIPPED, 0,
 				    ret);
+	if (head->lineage && head->n_services)
+		secret_warn_unused(release->manifest, set->name);
 	running = secret_pinned(release->manifest, set->name);
 	return send_version(set, before, snapshot, MAX2(version, running + 1), running, ret);
 }
@@ -225,6 +261,16 @@ int secret_input_store(const struct secret_input *set)
 	return print_stored(set->ctl, stored);
 }
 
+static int check_env_file(const struct secret_input *set, const char *file)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+
+	return dotenv_parse(file, set->value, set->size, &variables, &failure) < 0
+		       ? session_report(&failure)
+		       : 0;
+}
+
 int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 {
 	const struct set_options *options = command->options;
@@ -236,6 +282,8 @@ int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 	set.name = target.name;
 	if (!code)
 		code = secret_input_read(&set, options->file, "Value: ");
+	if (!code && streq(set.name, SECRET_BRANCH_ENV))
+		code = check_env_file(&set, options->file ?: "stdin");
 	return code ? code : secret_input_store(&set);
 }
 
@@ -292,8 +340,9 @@ static void print_list(const struct ployzctl *ctl, const struct secrets *list, b
 	for (size_t i = 0; i < list->count; i++) {
 		const char *label = registries ? registry_host(secrets[i]->name) : secrets[i]->name;
 
-		/* Skip secrets without versions; they have been removed. */
-		if (!label || !secrets[i]->n_versions)
+		/* Skip secrets without versions; they have been removed. No container gets the
+		 * record of uses. */
+		if (!label || streq(label, SECRET_USES) || !secrets[i]->n_versions)
 			continue;
 		if (ctl->options.json)
 			print_json(secrets[i]);

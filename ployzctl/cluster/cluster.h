@@ -95,7 +95,7 @@ int verb_machine_invite(struct ployzctl *ctl, const struct command *command);
 /* Adds a note with the secrets in use that the machine with this id can decrypt. */
 void machine_secrets_find(struct ployzctl *ctl, const char *machine, struct problem_list *notes);
 /* Implements `machine rm --wiped`. Returns the exit code. */
-int machine_secrets_wiped(struct ployzctl *ctl, const char *machine);
+int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_dismissed);
 
 /* --- machine-stakes.c */
 

@@ -45,11 +45,16 @@ static const struct member *find_removed(const struct ployzctl *ctl, const char 
 }
 
 /* It never removes a member, because a new machine may have the name of the old one. */
-int machine_secrets_wiped(struct ployzctl *ctl, const char *machine)
+int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_dismissed)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(member_freep) struct member *changed = NULL;
-	const int code = features_require(ctl, FEATURE_REVOCATION, "machine rm --wiped");
+	_cleanup_free_ char *what =
+		only_dismissed ? xasprintf("dismiss the note about machine %s", machine)
+			       : xasprintf("record that the disk of machine %s was wiped", machine);
+	const int code =
+		features_require(ctl, FEATURE_REVOCATION,
+				 only_dismissed ? "machine rm --dismiss" : "machine rm --wiped");
 	size_t count = 0;
 	const struct member *member = find_removed(ctl, machine, &count);
 	struct machine_state request = { .life_cycle = MACHINE_REMOVED, .wiped = true };
@@ -59,16 +64,14 @@ int machine_secrets_wiped(struct ployzctl *ctl, const char *machine)
 	if (!count)
 		return machine_unknown(machine);
 	if (!member)
-		return session_refuse(
-			FAILURE_REFUSED, "first remove it without --wiped",
-			"cannot record that the disk of machine %s was wiped: it is still a member",
-			machine);
+		return session_refuse(FAILURE_REFUSED,
+				      only_dismissed ? "first remove it without --dismiss"
+						     : "first remove it without --wiped",
+				      "cannot %s: it is still a member", what);
 	if (count > 1)
 		return session_refuse(FAILURE_INVALID,
 				      "use its id from `ployzctl machine ls --all`",
-				      "cannot record that the disk of machine %s was wiped: %zu "
-				      "machines have had this name",
-				      machine, count);
+				      "cannot %s: %zu machines have had this name", what, count);
 	request.machine = member->id;
 	request.why = ctl->options.why ?: member->why;
 	if (await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, &changed, &failure) < 0)
@@ -76,7 +79,8 @@ int machine_secrets_wiped(struct ployzctl *ctl, const char *machine)
 	if (ctl->options.json)
 		session_json(&member_schema, changed);
 	else
-		terminal_line(stdout, "machine %s: removed, and its disk was wiped",
-			      member_name(changed));
+		terminal_line(stdout, "machine %s: removed, and %s", member_name(changed),
+			      only_dismissed ? "the note about its secrets is dismissed"
+					     : "its disk was wiped");
 	return EXIT_DONE;
 }

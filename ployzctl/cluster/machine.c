@@ -6,7 +6,7 @@
 struct machine_options {
 	bool all;
 	char *region, *zone;
-	bool force, wiped;
+	bool force, wiped, dismiss;
 	char **with;
 };
 
@@ -137,7 +137,7 @@ void machine_print(FILE *to, const struct member *member, const struct machine_f
 	print_field(to, "id", member->id);
 	print_field(to, "state", life_cycle_names[member->life_cycle]);
 	print_field(to, "changed by", member->operator_);
-	print_field(to, "why", member->why);
+	print_field(to, "why", terminal_literal(member->why));
 	print_field(to, "region", where);
 	print_field(to, "zone", member->zone);
 	print_field(to, "labels", labels);
@@ -309,6 +309,8 @@ static const struct config_row rm_rows[] = {
 	{ "wiped", CONFIG_BOOL, offsetof(struct machine_options, wiped), NULL, NULL,
 	  "after the removal: state that its disk was wiped, so its secrets need no new values", 0,
 	  0 },
+	{ "dismiss", CONFIG_BOOL, offsetof(struct machine_options, dismiss), NULL, NULL,
+	  "after the removal: end the note about the values that it knows", 0, 0 },
 	OPTION_YES(""),
 	OPTION_WHY("recorded in the log"),
 	CONFIG_END,
@@ -478,8 +480,8 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(member_freep) struct member *member = NULL;
 	int code = session_open(ctl);
 
-	if (!code && removal.options->wiped)
-		return machine_secrets_wiped(ctl, removal.machine);
+	if (!code && (removal.options->wiped || removal.options->dismiss))
+		return machine_secrets_wiped(ctl, removal.machine, !removal.options->wiped);
 	if (code)
 		return code;
 	hosts_warn(ctl, (char *const[]){ removal.machine, NULL },

@@ -40,6 +40,12 @@ void compose_clear(struct compose *c)
 	for (size_t i = 0; i < c->n_secrets; i++)
 		secret_value_free(c->secrets[i].value, c->secrets[i].size);
 	free(c->secrets);
+	for (size_t i = 0; i < c->n_all_uses; i++) {
+		free(c->all_uses[i]->items);
+		free(c->all_uses[i]);
+	}
+	free((void *)c->all_uses);
+	json_decref(c->uses);
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
 	map_clear(&c->warnings, NULL);

@@ -1,7 +1,7 @@
 /* The reader of Compose files. It reads files, and needs no cluster. It works in two stages, both
  * on trees of nodes, so that every message has the line that caused it:
  *
- *   load        variables, dotenv, words, scalars, forms, merge, keys, load
+ *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
  *   translate   runtime, ports, files, binds, mounts, traefik, proxies, networks, order, globals,
  *               unset, sealing, translate
  *
@@ -50,6 +50,20 @@ struct compose_usage {
 	struct node *files;  /* a service → an env file of it that is absent or has no variable */
 };
 
+/* The part of a text that a variable has given, or would give if it were set. */
+struct use {
+	const char *name;
+	size_t begin, end;
+	int depth;     /* how many other uses contain it */
+	bool is_fixed; /* another value cannot simply take its place */
+};
+/* Each use precedes those within it. */
+struct uses {
+	const char *text;
+	struct use *items;
+	size_t count;
+};
+
 struct compose {
 	const struct compose_options *options;
 	/* Whether the cluster has a volume of namespace `ns`. NULL: there is no cluster. */
@@ -58,6 +72,9 @@ struct compose {
 	const struct head *(*get_head)(void *userdata);
 	/* Likewise, its committed manifest. */
 	const struct manifest *(*get_committed)(void *userdata);
+	/* Returns the value that the namespace has as a branch, or NULL. NULL: there is no cluster.
+	 */
+	const char *(*get_own)(void *userdata, const char *name);
 	void *userdata;
 
 	struct document *document;
@@ -71,6 +88,8 @@ struct compose {
 	struct map sources;	 /* path → the root of a Compose file as it was read */
 	struct map confidential; /* the keys are the paths of env files and secrets */
 	size_t read_bytes;
+	struct uses **all_uses; /* those of the nodes */
+	size_t n_all_uses, n_used;
 
 	struct node *project; /* in long forms, with only the active services */
 	const char *name, *ns;
@@ -80,6 +99,7 @@ struct compose {
 		*builds; /* service → its `build`, with `image`, `tag`, `platform`, `pull_policy` */
 	struct compose_secret *secrets;
 	size_t n_secrets;
+	json_t *uses; /* see uses_record(); NULL without variables */
 };
 
 /* A service in both trees. */
@@ -144,6 +164,20 @@ void compose_put(struct node *map, const char *path, const struct node *at, cons
 void compose_list(struct node *map, const char *key, const struct node *at, const char *text);
 bool compose_has(const struct node *list, const char *text);
 
+/* --- uses.c */
+
+/* The result belongs to `c`. */
+struct uses *uses_new(struct compose *c, const char *text);
+/* Appends the use, and then those of its value, which may be NULL. */
+void uses_add(struct compose *c, struct uses *uses, struct use use, const struct uses *within);
+/* Sets c->uses from the manifest, whose commands are sealed, but not its other values:
+ *
+ *   places  `SERVICE env KEY`, `SERVICE files PATH` or `SERVICE COMMAND INDEX` → a list of
+ *           [name, begin, end, depth]
+ *   fixed   a variable → a key that only a translation of the files can give another value */
+void uses_record(struct compose *c);
+extern const char *const uses_commands[4]; /* the paths of a service's commands */
+
 /* --- variables.c */
 
 /* Maps of variables, of which the outermost wins. */
@@ -153,7 +187,10 @@ struct variables {
 	bool is_passed; /* a container gets all of `values` */
 };
 const char *variables_get(const struct variables *scope, const char *name);
-/* Like variables_get(), and records the use in `usage`. */
+/* Returns a copy of the variable as variables_use() finds it, or NULL. */
+struct node *variables_node(struct compose *c, const struct variables *scope, const struct node *at,
+			    const char *name);
+/* Like variables_get(), but prefers the value of a branch, and records the use in `usage`. */
 const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
 			  const char *name);
 /* Returns the name of a variable in this value that is not set, or NULL. */
@@ -169,6 +206,12 @@ void variables_apply(struct compose *c, const struct variables *scope, struct no
  * Returns whether the file has any. */
 bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
 		 const struct variables *scope);
+/* Appends the variables of an env file that belongs to no project. Returns 0, or -EINVAL with its
+ * first error in `failure`. */
+int dotenv_parse(const char *name, const char *bytes, size_t size, struct pairs *variables,
+		 struct failure *failure);
+/* Returns a text that dotenv_parse() reads as these variables. The caller frees it. */
+char *dotenv_text(const struct pairs *variables);
 
 /* --- words.c */
 

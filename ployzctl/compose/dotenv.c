@@ -127,35 +127,86 @@ static void take_statement(struct dotenv *d)
 	} else if (*end && *end != '\n') {
 		d->next = d->raw ? end + 1 : skip_blanks(end + 1);
 		take_value(d, key);
-	} else if (d->scope->is_passed ? variables_use(d->compose, d->scope, &d->at, key)
-				       : variables_get(d->scope, key)) {
-		node_set(d->scope->values, key, define(d, variables_get(d->scope, key)));
+	} else {
+		const char *value = d->scope->is_passed
+					    ? variables_use(d->compose, d->scope, &d->at, key)
+					    : variables_get(d->scope, key);
+
+		if (value)
+			node_set(d->scope->values, key, define(d, value));
 	}
+}
+
+static void take_all(struct dotenv *d, const char *name, const char *bytes, size_t size)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct compose *c = d->compose;
+	char *text = NULL;
+
+	d->at = *c->origin;
+	d->at.file = name;
+	d->at.line = d->at.column = 1;
+	if (text_decode(name, bytes, size, &text, &failure) < 0)
+		compose_error(c, c->origin, "%s", failure.message);
+	for (d->next = text; d->next && *d->next && !compose_is_full(c, &d->at);) {
+		const char *begin = d->next;
+
+		take_statement(d);
+		d->next = strchrnul(d->next, '\n');
+		d->next += *d->next != '\0';
+		for (; begin < d->next; begin++)
+			d->at.line += *begin == '\n';
+	}
+	free_wiped(text);
 }
 
 bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
 		 const struct variables *scope)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct dotenv d = { .compose = c, .scope = scope, .raw = raw, .at = *c->origin };
+	struct dotenv d = { .compose = c, .scope = scope, .raw = raw };
 	size_t size = 0;
-	char *bytes = compose_read(c, at, path, &size), *text = NULL;
+	char *bytes = compose_read(c, at, path, &size);
 
 	map_put(&c->confidential, path, c);
-	d.at.file = compose_relative(c, c->cwd, path);
-	d.at.line = d.at.column = 1;
-	if (bytes && text_decode(d.at.file, bytes, size, &text, &failure) < 0)
-		compose_error(c, c->origin, "%s", failure.message);
-	for (d.next = text; d.next && *d.next && !compose_is_full(c, &d.at);) {
-		const char *begin = d.next;
-
-		take_statement(&d);
-		d.next = strchrnul(d.next, '\n');
-		d.next += *d.next != '\0';
-		for (; begin < d.next; begin++)
-			d.at.line += *begin == '\n';
-	}
+	if (bytes)
+		take_all(&d, compose_relative(c, c->cwd, path), bytes, size);
 	free_wiped(bytes);
-	free_wiped(text);
 	return d.found;
+}
+
+int dotenv_parse(const char *name, const char *bytes, size_t size, struct pairs *variables,
+		 struct failure *failure)
+{
+	const struct compose_options options = { 0 };
+	_cleanup_(compose_clear) struct compose c = { 0 };
+	_cleanup_(strv_freep) char **errors = NULL;
+	struct variables scope = { .is_passed = true };
+
+	compose_init(&c, &options);
+	scope.values = node_new(c.origin, NODE_MAP);
+	take_all(&(struct dotenv){ .compose = &c, .scope = &scope }, name, bytes, size);
+	NODE_EACH (unset, c.usage.unset)
+		compose_error(&c, unset,
+			      "the line needs a variable that no line before it sets; write the "
+			      "whole value, in single quotes if a `$` is text");
+	NODE_EACH (value, scope.values)
+		pairs_add(variables, value->key, value->text);
+	errors = compose_lines(&c.errors);
+	return *errors ? failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s", *errors) : 0;
+}
+
+char *dotenv_text(const struct pairs *variables)
+{
+	struct strbuf text = { .secret = true };
+
+	for (size_t i = 0; i < variables->count; i++) {
+		strbuf_printf(&text, "%s=\"", variables->items[i].key);
+		for (const char *p = variables->items[i].value; *p; p++)
+			if (isascii(*p) && iscntrl((unsigned char)*p))
+				strbuf_printf(&text, "\\0%03o", (unsigned)*p);
+			else
+				strbuf_printf(&text, "%s%c", strchr("\\\"$", *p) ? "\\" : "", *p);
+		strbuf_puts(&text, "\"\n");
+	}
+	return strbuf_steal(&text);
 }

@@ -154,6 +154,7 @@ static struct node *content_of(struct compose *c, const struct node *at, const c
 
 	if (bytes && size && is_confidential(c, path, bytes, size)) {
 		compose_note(c, at, "%s is stored as a secret", name);
+		map_put(&c->confidential, path, c);
 		return sealing_add(c, at, compose_print(c, "file-%s", name), bytes, size);
 	}
 	if (bytes && !text_is_valid(bytes, size))
@@ -262,6 +263,12 @@ static struct node *secret_of(struct compose *c, const struct node *secret)
 		value = line;
 	}
 	file = sealing_add(c, secret, label, value, value == bytes ? size : strlen(value));
+	if (!path && compose_at(secret, "content")) {
+		struct node *place = node_get(file, "text") ?: file;
+
+		place->text = value;
+		place->uses = compose_at(secret, "content")->uses;
+	}
 	free_wiped(bytes);
 	free_wiped(line);
 	return file;

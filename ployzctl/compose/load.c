@@ -154,21 +154,13 @@ static struct node *extend(struct part *part, struct node *services, struct node
 
 /* --- values from the environment */
 
-static struct node *variable(const struct part *part, const struct node *at, const char *name)
-{
-	const char *text = variables_use(part->compose, &part->scope, at, name);
-	struct node *value = text ? node_string(at, text) : NULL;
-
-	if (value)
-		value->written = "";
-	return value;
-}
-
 static void inherit(const struct part *part, struct node *map)
 {
 	NODE_EACH (item, map)
 		if (node_is_null(item))
-			node_set(map, item->key, variable(part, item, item->key) ?: item);
+			node_set(map, item->key,
+				 variables_node(part->compose, &part->scope, item, item->key)
+					 ?: item);
 }
 
 /* The service's own values win over those of its files. */
@@ -219,7 +211,8 @@ static void complete(const struct part *part, const struct node *root)
 	for (size_t i = 0; i < ARRAY_SIZE(contents); i++)
 		NODE_EACH (item, section(root, contents[i]))
 			compose_copy(item, "content",
-				     variable(part, item, compose_text(item, "environment")));
+				     variables_node(part->compose, &part->scope, item,
+						    compose_text(item, "environment")));
 }
 
 /* --- include */
@@ -429,6 +422,7 @@ void load_project(struct compose *c, char *const *environment)
 	const struct node *files = NULL, *env_files = NULL;
 	struct node *root = NULL;
 
+	c->ns = c->options->ns; /* the env files may need the values of a branch */
 	compose_put(process.values, "PWD", c->origin, c->cwd);
 	for (char *const *pair = environment; *pair; pair++)
 		if (strchr(*pair, '=') && !str_starts(*pair, "PWD="))
@@ -441,8 +435,10 @@ void load_project(struct compose *c, char *const *environment)
 	if (!c->options->files || env_files->count)
 		read_variables(&part, env_files);
 	files = find_files(c, &first);
-	if (!files->count)
+	if (!files->count) {
+		c->ns = NULL;
 		return;
+	}
 	part.directory = c->directory = compose_path(c, files->items[0]->text, "..");
 	part.scope = (struct variables){ &first, node_new(c->origin, NODE_MAP), false };
 	if (!env_files->count && (c->options->files || !streq(c->directory, c->cwd)))

@@ -3,16 +3,14 @@
 #include "ployzctl/compose/compose.h"
 
 #include "lib/codec/text.h"
-#include "lib/crypto/secret.h"
+#include "lib/model/secret.h"
 
-#define PREFIX "compose-"
 /* More services than this share their secrets, because a manifest may name only so many. */
 #define BUNDLES_MAX (MANIFEST_MAX_SECRETS * 3 / 4)
 
 /* The values of one service. */
 struct bundle {
 	struct compose *compose;
-	struct node *service;
 	struct node *values; /* its key is the name of the secret */
 	const char *prefix;  /* of the members' names */
 };
@@ -41,7 +39,7 @@ static void add_secret(struct compose *c, const struct node *at, const char *nam
 struct node *sealing_add(struct compose *c, const struct node *at, const char *label,
 			 const char *value, size_t size)
 {
-	const char *name = compose_name(c, compose_print(c, PREFIX "%s", label));
+	const char *name = compose_name(c, compose_print(c, SECRET_OF_PROJECT "%s", label));
 	struct node *reference = node_new(at, NODE_MAP);
 
 	if (size)
@@ -68,19 +66,19 @@ static void refer(const struct bundle *b, struct node *reference, const struct n
 }
 
 /* A word of a command becomes a variable, which agentd puts back. */
-static void seal_command(const struct bundle *b, const struct node *command)
+static void seal_command(struct compose *c, struct node *service, const struct node *command)
 {
 	NODE_EACH (word, command) {
 		struct node *names = NULL;
 		const char *name = NULL;
 
-		if (!is_hidden(word) || compose_is_full(b->compose, word))
+		if (!is_hidden(word) || compose_is_full(c, word))
 			continue;
-		names = node_make(b->service, "expand", NODE_LIST);
-		name = compose_print(b->compose, "PLOYZ_WORD_%zu", names->count + 1);
+		names = node_make(service, "expand", NODE_LIST);
+		name = compose_print(c, "PLOYZ_WORD_%zu", names->count + 1);
 		node_add(names, node_string(word, name));
-		node_set(node_make(b->service, "env", NODE_MAP), name, node_copy(word));
-		word->text = compose_print(b->compose, "$(%s)", name);
+		node_set(node_make(service, "env", NODE_MAP), name, node_copy(word));
+		word->text = compose_print(c, "$(%s)", name);
 	}
 }
 
@@ -102,24 +100,25 @@ static void seal_settings(const struct bundle *b, struct node *settings)
 
 void sealing_apply(struct compose *c)
 {
-	static const char *const commands[] = { "entrypoint", "command", "ready/exec",
-						"pre_deploy/command" };
 	const struct node *services = node_get(c->manifest, "services");
 	struct node *bundles = node_new(c->manifest, NODE_MAP);
 	const bool shared = node_item(services, BUNDLES_MAX);
 
+	NODE_EACH (service, services)
+		for (size_t i = 0; i < ARRAY_SIZE(uses_commands); i++)
+			seal_command(c, service, compose_at(service, uses_commands[i]));
+	uses_record(c);
 	NODE_EACH (service, services) {
 		_cleanup_free_ char *hash = hash_hex(service->key, strlen(service->key));
 		const char *name =
-			shared ? compose_print(c, PREFIX "env-%lu",
+			shared ? compose_print(c, SECRET_OF_PROJECT "env-%lu",
 					       strtoul(hash + strlen(hash) - 4, NULL, 16) %
 						       BUNDLES_MAX)
-			       : compose_name(c, compose_print(c, PREFIX "env-%s", service->key));
-		const struct bundle b = { c, service, node_make(bundles, name, NODE_MAP),
+			       : compose_name(c, compose_print(c, SECRET_OF_PROJECT "env-%s",
+							       service->key));
+		const struct bundle b = { c, node_make(bundles, name, NODE_MAP),
 					  shared ? compose_print(c, "%s:", service->key) : "" };
 
-		for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
-			seal_command(&b, compose_at(service, commands[i]));
 		seal_settings(&b, node_get(service, "env"));
 		seal_settings(&b, node_get(service, "files"));
 	}

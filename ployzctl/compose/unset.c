@@ -2,6 +2,8 @@
  * Compose would start the services with empty or default passwords. */
 #include "ployzctl/compose/compose.h"
 
+#include "lib/model/secret.h"
+
 #define NEXT_SET "; set it in .env or in the environment, or set `%s=` to empty it on purpose"
 
 static void refuse(struct compose *c, struct node *refused, const struct node *at, const char *name)
@@ -17,7 +19,7 @@ static void refuse(struct compose *c, struct node *refused, const struct node *a
 
 static bool is_sealed(const struct setting *setting)
 {
-	return setting->field && str_starts(setting->secret, "compose-");
+	return setting->field && secret_is_generated(setting->secret);
 }
 
 /* Checks a value that was made from a variable in the committed revision. */

@@ -9,12 +9,35 @@ struct expansion {
 	const struct node *at;
 	struct strbuf text;
 	bool has_value, too_deep;
+	struct uses *uses;
 };
+
+static const struct node *find(const struct variables *scope, const char *name)
+{
+	const struct node *value = scope ? find(scope->outer, name) : NULL;
+
+	if (scope && !value)
+		value = node_get(scope->values, name);
+	return node_text(value) ? value : NULL;
+}
 
 const char *variables_get(const struct variables *scope, const char *name)
 {
-	return scope ? variables_get(scope->outer, name) ?: node_text(node_get(scope->values, name))
-		     : NULL;
+	return node_text(find(scope, name));
+}
+
+static const char *own_value(const struct compose *c, const char *name)
+{
+	return name && c->ns && c->get_own ? c->get_own(c->userdata, name) : NULL;
+}
+
+/* Returns the uses within the value of a variable, or NULL. */
+static const struct uses *uses_within(const struct variables *scope, const char *name,
+				      const char *value)
+{
+	const struct node *found = find(scope, name);
+
+	return found && found->uses && found->uses->text == value ? found->uses : NULL;
 }
 
 static void add_name(struct node *map, const struct node *at, const char *key, const char *name)
@@ -32,7 +55,7 @@ static char *position_of(const struct node *at)
 const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
 			  const char *name)
 {
-	const char *value = variables_get(scope, name);
+	const char *value = own_value(c, name) ?: variables_get(scope, name);
 	_cleanup_free_ char *position = value ? NULL : position_of(at);
 
 	if (!name || streq(name, "COMPOSE_PROJECT_NAME") || streq(name, "PWD") ||
@@ -45,6 +68,22 @@ const char *variables_use(struct compose *c, const struct variables *scope, cons
 	/* In an env file, what follows a `$` may be the rest of a password. */
 	if (!value && !at->written)
 		add_name(c->usage.places, at, position, name);
+	return value;
+}
+
+struct node *variables_node(struct compose *c, const struct variables *scope, const struct node *at,
+			    const char *name)
+{
+	const char *text = variables_use(c, scope, at, name);
+	struct node *value = text ? node_string(at, text) : NULL;
+	struct uses *uses = text ? uses_new(c, text) : NULL;
+
+	if (!value)
+		return NULL;
+	uses_add(c, uses, (struct use){ .name = name, .end = strlen(text) },
+		 uses_within(scope, name, text));
+	value->written = "";
+	value->uses = uses;
 	return value;
 }
 
@@ -90,19 +129,35 @@ static const char *closing_brace(const char *p, const char *end)
 
 static bool expand(struct expansion *e, const char *p, const char *end, int depth);
 
+/* Expands the argument of `-` or `+`. A value of the variable would replace only the first kind. */
+static bool expand_argument(struct expansion *e, struct use use, const char *sign, const char *end)
+{
+	const size_t index = e->uses->count;
+	bool valid = false;
+
+	if (*sign == '-')
+		uses_add(e->compose, e->uses, use, NULL);
+	valid = expand(e, sign + 1, end, use.depth + 1);
+	if (*sign == '-' && index < e->uses->count)
+		e->uses->items[index].end = e->text.size;
+	return valid;
+}
+
 /* `p` to `end` is a name, and may continue with an operator and its argument. Returns false if it
  * is malformed. */
 static bool substitute(struct expansion *e, const char *p, const char *end, int depth)
 {
 	const char *rest = name_end(p, end), *sign = rest + (rest < end && *rest == ':');
-	_cleanup_free_ char *name = xstrndup(p, (size_t)(rest - p));
+	const char *name = compose_print(e->compose, "%.*s", (int)(rest - p), p);
 	const char *value = variables_use(e->compose, e->scope, e->at, name);
 	const bool set = value && (*value || sign == rest);
+	const struct use use = { name, e->text.size, e->text.size + strlen(value ?: ""), depth,
+				 rest < end && *sign == '+' };
 
 	if (rest == p || (rest < end && (sign == end || !strchr("-+?", *sign))))
 		return false;
 	if (rest < end && *sign == (set ? '+' : '-'))
-		return expand(e, sign + 1, end, depth + 1);
+		return expand_argument(e, use, sign, end);
 	/* In an env file, what follows a `$` may be the rest of a password. */
 	if (rest == end && !value && e->at->written && p[-1] != '{')
 		compose_warn(
@@ -117,6 +172,7 @@ static bool substitute(struct expansion *e, const char *p, const char *end, int 
 			      "environment",
 			      name, value ? "empty" : "not set", sign + 1 < end ? ": " : "",
 			      (int)(end - sign - 1), sign + 1);
+	uses_add(e->compose, e->uses, use, uses_within(e->scope, name, value));
 	strbuf_puts(&e->text, value ?: "");
 	e->has_value |= value && *value && !streq(name, "COMPOSE_PROJECT_NAME");
 	return true;
@@ -145,13 +201,14 @@ static bool expand(struct expansion *e, const char *p, const char *end, int dept
 
 void variables_apply(struct compose *c, const struct variables *scope, struct node *node)
 {
-	struct expansion e = { c, scope, node, { .secret = true }, false, false };
+	struct expansion e = { .compose = c, .scope = scope, .at = node, .text.secret = true };
 	bool valid = false;
 
 	NODE_EACH (item, node)
 		variables_apply(c, scope, item);
 	if (compose_is_full(c, node) || !strchr(node->text, '$'))
 		return;
+	e.uses = uses_new(c, NULL);
 	valid = expand(&e, node->text, strchr(node->text, '\0'), 0);
 	if (e.text.size > COMPOSE_FILE_MAX) {
 		compose_error(c, node,
@@ -169,6 +226,8 @@ void variables_apply(struct compose *c, const struct variables *scope, struct no
 	if (e.has_value && !node->written)
 		node->written = node->text;
 	node->text = compose_print(c, "%s", e.text.text ?: "");
+	e.uses->text = node->text;
+	node->uses = e.uses;
 	node->plain = false;
 	strbuf_clear(&e.text);
 }

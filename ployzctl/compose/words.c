@@ -36,15 +36,53 @@ static bool take_word(const char **text, struct strbuf *word)
 	return !quote && !closer;
 }
 
+/* Returns the length that the beginning of a word has without its quotes. */
+static size_t unquoted_length(const char *begin, const char *end)
+{
+	_cleanup_(strbuf_clear) struct strbuf word = { .secret = true };
+	char *part = xstrndup(begin, (size_t)(end - begin));
+	const char *rest = part;
+
+	take_word(&rest, &word);
+	free_wiped(part);
+	return word.size;
+}
+
+/* Gives the word that was written from `begin` to `end` the uses that begin before its end, from
+ * index *next on. A variable that is not within one word may change the number of words. */
+static void take_uses(struct compose *c, struct node *word, const char *begin, const char *end,
+		      size_t *next)
+{
+	const struct uses *all = word->uses;
+	const bool is_last = strchr(OPERATORS, end[strspn(end, BLANKS)]);
+	struct uses *uses = uses_new(c, word->text);
+
+	for (; *next < all->count && (is_last || all->text + all->items[*next].begin <= end);
+	     ++*next) {
+		struct use use = all->items[*next];
+
+		use.is_fixed |= all->text + use.begin < begin || all->text + use.end > end ||
+				end - begin > COMPARED_MAX;
+		if (!use.is_fixed) {
+			use.begin = unquoted_length(begin, all->text + use.begin);
+			use.end = unquoted_length(begin, all->text + use.end);
+		}
+		uses_add(c, uses, use, NULL);
+	}
+	word->uses = uses;
+}
+
 struct node *words_split(struct compose *c, const struct node *command)
 {
 	struct node *words = node_new(command, NODE_LIST);
 	const char *p = command->text, *written = command->written;
 	const bool compared = written && strlen(written) <= COMPARED_MAX;
+	size_t next_use = 0;
 
 	while (!strchr(OPERATORS, *(p += strspn(p, BLANKS))) && !compose_is_full(c, command)) {
 		_cleanup_(strbuf_clear) struct strbuf text = { .secret = true };
 		struct node *word = NULL;
+		const char *begin = p;
 
 		if (!take_word(&p, &text)) {
 			compose_error(c, command,
@@ -57,6 +95,8 @@ struct node *words_split(struct compose *c, const struct node *command)
 			break;
 		word = node_add(words, node_string(command, compose_print(c, "%s", text.text)));
 		word->written = compared && strstr(written, word->text) ? NULL : written;
+		if (command->uses && command->uses->text == command->text)
+			take_uses(c, word, begin, p, &next_use);
 	}
 	if (*p)
 		compose_warn(c, command,

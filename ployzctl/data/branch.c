@@ -2,12 +2,13 @@
 #include "lib/codec/text.h"
 #include "lib/model/branch-env.h"
 #include "lib/model/mounts.h"
+#include "ployzctl/data/branch-values.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/deploy/branch-variables.h"
 
 struct branch_options {
 	char *volumes;
-	char **hosts, **env;
+	char **hosts, **env, **env_files;
 	int64_t replicas;
 	char *to;
 	bool copy_secrets, reset_env;
@@ -21,6 +22,8 @@ static const struct config_row rows[] = {
 	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
 	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated", 0,
 	  0 },
+	{ "env-file", CONFIG_STRV, offsetof(struct branch_options, env_files), NULL, "FILE",
+	  "replace the variables of this file, also in later deploys, and keep them secret", 0, 0 },
 	{ "reset-env", CONFIG_BOOL, offsetof(struct branch_options, reset_env), NULL, NULL,
 	  "do not keep the variables of an earlier branch of this name", 0, 0 },
 	{ "replicas", CONFIG_INT, offsetof(struct branch_options, replicas), NULL, "N",
@@ -48,13 +51,13 @@ struct branch {
 	struct lineage lineage;
 	struct pairs env;
 	struct filling filling;
-	struct secret_copies *secrets;
+	struct branch_values values;
 	struct waiting *waiting;
 };
 
 static void branch_clear(struct branch *branch)
 {
-	secret_copies_free(branch->secrets);
+	branch_values_clear(&branch->values);
 	filling_clear(&branch->filling);
 	pairs_free(&branch->env);
 	codec_clear(&lineage_schema, &branch->lineage);
@@ -117,6 +120,8 @@ static int take_options(struct branch *branch)
 		code = take_variable(&branch->env, *word);
 	if (!code && options->env)
 		code = assignment_arguments(options->env);
+	for (char **path = options->env_files; !code && path && *path; path++)
+		code = branch_values_add_file(&branch->values, *path);
 	return code ? code : branch_take_hosts(options->hosts, &branch->lineage);
 }
 
@@ -263,6 +268,8 @@ static int check_variables(const struct branch *branch, const struct manifest *m
 				"cannot use --env '%s': the source has no service '%s'", key,
 				service);
 	}
+	if (branch->options->env_files)
+		return features_require(branch->ctl, FEATURE_VALUES, "branch --env-file");
 	return branch->env.count ? features_require(branch->ctl, FEATURE_SHIP, "branch --env") : 0;
 }
 
@@ -279,14 +286,16 @@ static int set_variables(struct branch *branch, struct manifest *manifest)
 	if (code)
 		return code;
 	for (size_t i = given; i < branch->env.count; i++)
-		terminal_line(
-			stderr,
-			"variable %s is kept from the removed branch %s; --reset-env leaves it out",
-			branch->env.items[i].key, branch->ns);
+		if (!pairs_get(&branch->values.given, branch_env_name(branch->env.items[i].key)))
+			terminal_line(stderr,
+				      "variable %s is kept from the removed branch %s; --reset-env "
+				      "leaves it out",
+				      branch->env.items[i].key, branch->ns);
 	branch_env_inherit(&branch->env, &manifest->branch_env);
 	pairs_free(&manifest->branch_env);
 	branch_env_inherit(&manifest->branch_env, &branch->env);
-	return 0;
+	return branch_values_read(&branch->values, manifest, branch->head->lineage, given,
+				  branch->options->reset_env);
 }
 
 static int describe(struct branch *branch, struct manifest *manifest)
@@ -338,18 +347,20 @@ static void undo(struct branch *branch)
 			*array_add(deletion.targets, deletion.n_targets) = &inventory->items[i];
 	if (deletion.n_targets)
 		deletion_run(&deletion);
-	secret_copies_undo(branch->secrets);
+	secret_copies_undo(branch->values.copies);
 }
 
 static int execute(struct branch *branch)
 {
-	int code =
-		secret_copies_store(branch->secrets) ?: deploy_task_submit(&branch->filling.task);
+	int code = secret_copies_store(branch->values.copies)
+			   ?: deploy_task_submit(&branch->filling.task);
 
 	/* After any other end, the branch exists or may still commit. */
 	if (code == EXIT_USAGE || code == EXIT_LEASE_HELD || code == EXIT_STALE ||
 	    code == EXIT_FAILED || code == EXIT_NO_QUORUM)
 		undo(branch);
+	if (branch->filling.task.committed)
+		record_store(&branch->values.values);
 	return code;
 }
 
@@ -371,8 +382,7 @@ static int run(struct branch *branch)
 	if (!code)
 		code = describe(branch, branch->filling.release->manifest);
 	if (!code)
-		code = secret_copies_new(branch->ctl, branch->source, task->manifest,
-					 branch->options->copy_secrets, &branch->secrets);
+		code = branch_values_apply(&branch->values, branch->options->copy_secrets);
 	if (!code)
 		code = filling_plan(&branch->filling);
 	if (code || branch->ctl->options.dry_run ||
@@ -391,6 +401,7 @@ static int attempt(struct ployzctl *ctl, const struct command *command, struct w
 							 .waiting = waiting };
 
 	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
+	branch_values_init(&branch.values, ctl, branch.source, branch.ns);
 	return take_options(&branch) ?: (ctl->bus ? 0 : session_open(ctl)) ?: run(&branch);
 }
 

@@ -1,7 +1,8 @@
 /* The verbs that deploy with data, or copy it: `rollback`, `migrate`, `branch`, `promote`, and
  * `volume snapshot`, `standby`, `restore`, `accept`, `export` and `import`.
  *
- * It may use syntax/, ployzctl/, access/, diagnosis/, deploy/, volume/ and lib/. */
+ * It may use syntax/, ployzctl/, compose/, access/, values/, diagnosis/, deploy/, volume/ and lib/.
+ */
 #ifndef PLOYZ_PLOYZCTL_DATA_H
 #define PLOYZ_PLOYZCTL_DATA_H
 

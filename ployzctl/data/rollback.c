@@ -1,5 +1,6 @@
 /* `ployzctl rollback`: deploys an earlier revision again, with its original image digests. */
 #include "ployzctl/data/data.h"
+#include "ployzctl/data/rollback-values.h"
 
 struct rollback_options {
 	int64_t to;
@@ -36,9 +37,28 @@ static int refuse_missing(const char *ns, const struct revision *revision)
 						: "that revision has no services");
 }
 
-/* Makes `task` the rollback to the revision. */
-static int prepare(struct deploy_task *task, const char *ns, const struct revision *revision)
+/* Makes the task a deploy of the changed manifest. */
+static int prepare_changed(struct deploy_task *task, const struct values *values)
 {
+	struct global_options *options = &task->ctl->options;
+
+	terminal_line(
+		stderr,
+		"the branch keeps its newer own values, so the rollback is recorded as a deploy");
+	if (!options->why)
+		options->why = xasprintf("rollback to revision %lld, with the values of the branch",
+					 (long long)task->to);
+	task->subject = SUBJECT_DEPLOY;
+	task->supplied = values->supplied;
+	return options->dry_run ? 0 : versions_store(values);
+}
+
+/* Makes `task` the rollback to the first of the revisions. */
+static int prepare(struct deploy_task *task, const char *ns, const struct revisions *revisions,
+		   struct rollback_values *values)
+{
+	const struct revision *revision = &revisions->items[0];
+
 	if (!revision->content)
 		return refuse_missing(ns, revision);
 	if (!task->ctl->options.json)
@@ -51,7 +71,8 @@ static int prepare(struct deploy_task *task, const char *ns, const struct revisi
 	task->manifest = revision->content->manifest;
 	task->digests = &revision->content->digests;
 	task->to = revision->number;
-	return 0;
+	task->values = &values->values;
+	return rollback_values_apply(values, task->ctl, revisions);
 }
 
 /* Returns NULL if the release cannot be read, with `failure` unless it is no longer kept. */
@@ -135,18 +156,25 @@ int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	_cleanup_(rollback_values_clear) struct rollback_values values = { 0 };
 	int code;
 
 	if (revisions_read(task->ctl, ns, &to, 1, &revisions, &failure) < 0)
 		return await_report(task->ctl, &failure);
-	code = prepare(task, ns, &revisions.items[0]);
+	code = prepare(task, ns, &revisions, &values);
+	if (!code && values.is_changed)
+		code = prepare_changed(task, &values.values);
 	task->no_port_check = true;
 	if (!code)
 		code = deploy_task_plan(task);
 	if (!code)
 		code = deploy_task_submit(task);
+	if (task->committed && values.is_changed)
+		record_store(&values.values);
 	task->manifest = NULL;
 	task->digests = NULL;
+	task->values = NULL;
+	task->supplied = NULL;
 	return code;
 }
 
@@ -157,6 +185,7 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	int64_t wanted[] = { options->to ? options->to : REVISION_BEFORE, REVISION_CURRENT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	_cleanup_(rollback_values_clear) struct rollback_values values = { 0 };
 	_cleanup_(deploy_task_clear) struct deploy_task task = { .ctl = ctl };
 	const struct revision *revision = &revisions.items[0];
 	int code = 0;
@@ -175,13 +204,24 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, &revisions, &failure) < 0)
 		return await_report(ctl, &failure);
-	code = prepare(&task, ns, revision);
+	code = prepare(&task, ns, &revisions, &values);
+	if (!code && values.is_changed && options->with_data)
+		code = session_refuse(
+			FAILURE_REFUSED,
+			"roll back without --with-data, and then run `ployzctl volume restore`",
+			"cannot roll back branch %s with its data: revision %lld lacks the "
+			"branch's newer values",
+			ns, (long long)revision->number);
+	if (!code && values.is_changed)
+		code = prepare_changed(&task, &values.values);
 	if (code)
 		return code;
 	if (options->with_data)
 		return restore_revision(ctl, revision, revisions.items[1].content);
 	task.no_port_check = options->no_port_check;
 	code = deploy_task_run(&task);
+	if (task.committed && values.is_changed)
+		record_store(&values.values);
 	if ((!code || task.committed) && !ctl->ended && !options->current)
 		note_scale(ctl, &revisions.list, revision);
 	return code;

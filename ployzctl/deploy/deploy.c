@@ -72,6 +72,8 @@ int deploy_task_plan(struct deploy_task *task)
 		return namespace_report(task->plan->ns);
 	if (task->unnamed)
 		mistakes_check_unnamed(task->plan, task->manifest);
+	if (task->values)
+		compare_drop_unchanged(task->values, &task->plan->differences);
 	show_plan(task, task->plan);
 	if (approval_check(task->plan, task->digest, &failure) < 0)
 		return session_report(&failure);

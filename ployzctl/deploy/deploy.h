@@ -1,7 +1,7 @@
 /* Plans, submits and follows deploys, and has the verbs that show a namespace, its deploys and its
  * revisions.
  *
- * It may use ployzctl/, access/, gateway/, diagnosis/ and lib/. */
+ * It may use ployzctl/, access/, values/, gateway/, diagnosis/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
@@ -10,6 +10,7 @@
 #include "ployzctl/diagnosis/records.h"
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/ployzctl.h"
+#include "ployzctl/values/values.h"
 
 struct policy;
 
@@ -234,7 +235,8 @@ struct revision_list {
 		bool relocated; /* only moves the slots of the revision before it */
 	} *rows;
 	size_t count;
-	bool exists; /* the namespace has a log entry, possibly without a revision */
+	bool exists;	   /* the namespace has a log entry, possibly without a revision */
+	char *branched_at; /* from the lineage in its last entry, or NULL */
 };
 void revision_list_add(struct revision_list *list, const struct head *head);
 void revision_list_clear(struct revision_list *list);
@@ -269,6 +271,7 @@ struct deploy_task {
 	struct manifest *manifest;
 	const struct node *source;	 /* NULL: the manifest was not read from a file */
 	char *const *supplied;		 /* see secrets_prepare() */
+	const struct values *values;	 /* those of `manifest`, or NULL */
 	const struct pairs *digests;	 /* the images that the services must run, or NULL */
 	const struct pairs *references;	 /* as in struct deploy_request, or NULL */
 	char *backup;			 /* as in struct deploy_request */

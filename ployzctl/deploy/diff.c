@@ -30,6 +30,7 @@ int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2]
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", ns);
 	const struct revision *both = ret_revisions->items;
+	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = ctl, .ns = ns };
 	const int r = revisions_read(ctl, ns, wanted, 2, ret_revisions, failure);
 
 	if (r < 0)
@@ -42,6 +43,11 @@ int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2]
 				"no longer kept",
 				(long long)both[i].number, ns);
 	release_diff(both[0].content, both[1].content, DIFF_VALUES, ret);
+	if (both[0].content && both[1].content)
+		compare_drop_unchanged(&(struct values){ .manifest = both[1].content->manifest,
+							 .reader = &reader,
+							 .committed = both[0].content->manifest },
+				       ret);
 	return 0;
 }
 

@@ -33,6 +33,8 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 	const struct head_revision own = head_own_revision(head);
 
 	list->exists = true;
+	free(list->branched_at);
+	list->branched_at = head->lineage ? xstrdup(head->lineage->at) : NULL;
 	for (size_t i = 0; i < head->n_earlier; i++)
 		add_row(list, &head->earlier[i]);
 	if (head->revision)
@@ -43,6 +45,7 @@ void revision_list_clear(struct revision_list *list)
 {
 	for (size_t i = 0; i < list->count; i++)
 		free(list->rows[i].deploy);
+	free(list->branched_at);
 	free(list->rows);
 	*list = (struct revision_list){ .count = 0 };
 }

@@ -107,7 +107,10 @@ static int store_version(struct arriving *arriving, const struct secret_version 
 				    .name = xstrdup(about.name),
 				    .version = about.version,
 				    .keep = arriving->running,
-				    .origin = saved->origin };
+				    .origin = saved->origin,
+				    .by_hand = version->by_hand &&
+					       features_here(arriving->importing->ctl, "leased",
+							     FEATURE_VALUES) };
 	if (about.version == version->version)
 		set->sealed = xstrdup(version->sealed);
 	else

@@ -3,8 +3,9 @@
  * One backup is several restic snapshots, its parts, and a catalogue that is written last. A part
  * that no catalogue names is debris.
  *
- * It may use ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/, data/, daily/, cluster/,
- * inspect/ and lib/. Unless noted otherwise, the int functions return like await_answer(). */
+ * It may use ployzctl/, access/, values/, gateway/, diagnosis/, deploy/, volume/, data/, daily/,
+ * cluster/, inspect/ and lib/. Unless noted otherwise, the int functions return like
+ * await_answer(). */
 #ifndef PLOYZ_PLOYZCTL_OFFSITE_H
 #define PLOYZ_PLOYZCTL_OFFSITE_H
 

@@ -1,6 +1,7 @@
 /* `ployzctl offsite restore`: brings back a whole cluster, or a namespace or volume in a running
  * one. It checks all that it can before the question, and each step finds what an earlier command
  * has done. */
+#include "ployzctl/data/branch-values.h"
 #include "ployzctl/offsite/restore.h"
 
 struct recovering {
@@ -15,10 +16,10 @@ struct recovering {
 	struct layout layout;
 	struct restoration *restorations;
 	size_t count;
-	char **lacking;		      /* namespaces that are in no backup */
-	struct secret_copies *copies; /* for --as */
-	bool imported;		      /* the records of the cluster itself */
-	int code;		      /* of the first failure */
+	char **lacking;		     /* namespaces that are in no backup */
+	struct branch_values values; /* for --as */
+	bool imported;		     /* the records of the cluster itself */
+	int code;		     /* of the first failure */
 };
 
 static void recovering_clear(struct recovering *recovering)
@@ -28,7 +29,7 @@ static void recovering_clear(struct recovering *recovering)
 	free(recovering->only);
 	free(recovering->volume);
 	free(recovering->restorations);
-	secret_copies_free(recovering->copies);
+	branch_values_clear(&recovering->values);
 	strv_free(recovering->lacking);
 	layout_clear(&recovering->layout);
 	inventory_clear(&recovering->inventory);
@@ -207,7 +208,7 @@ static int make_branch(struct recovering *recovering, struct restoration *restor
 		xasprintf("restore namespace %s as %s", source->ns, restoration->ns);
 	_cleanup_free_ char *hint = xasprintf(
 		"choose another name, or first run `ployzctl ns rm %s --volumes`", restoration->ns);
-	_cleanup_(secrets_clear) struct secrets secrets = { 0 };
+	struct branch_values *values = &recovering->values;
 	bool unused = true;
 	int code = 0;
 
@@ -223,12 +224,17 @@ static int make_branch(struct recovering *recovering, struct restoration *restor
 	restoration->lineage = codec_new(&lineage_schema);
 	restoration->lineage->source = xstrdup(source->ns);
 	restoration->lineage->revision = source->revision;
-	import_reseal(&importing, source->ns, &secrets);
-	return branch_take_hosts(recovering->options->hosts, restoration->lineage)
-		       ?: branch_adapt(restoration->manifest, restoration->ns, restoration->lineage,
-				       source->lineage, what)
-		       ?: secret_copies_from(recovering->ctl, &secrets, source->ns, restoration->manifest,
-					     recovering->options->copy_secrets, &recovering->copies);
+	branch_values_init(values, recovering->ctl, source->ns, restoration->ns);
+	import_reseal(&importing, source->ns, &values->source.stored);
+	values->source.is_read = true;
+	code = branch_take_hosts(recovering->options->hosts, restoration->lineage);
+	if (!code)
+		code = branch_values_read(values, restoration->manifest, source->lineage, 0,
+					  recovering->options->copy_secrets);
+	if (!code)
+		code = branch_adapt(restoration->manifest, restoration->ns, restoration->lineage,
+				    source->lineage, what);
+	return code ?: branch_values_apply(values, recovering->options->copy_secrets);
 }
 
 /* --- the plan */
@@ -354,8 +360,8 @@ static int import_records(struct recovering *recovering, struct restoration *res
 
 	if (restoration->volume)
 		return 0;
-	if (recovering->copies)
-		return secret_copies_store(recovering->copies);
+	if (recovering->values.copies)
+		return secret_copies_store(recovering->values.copies);
 	import_cluster(recovering);
 	note_failure(recovering, import_certificates(&importing, restoration->manifest));
 	return import_policy(&importing, restoration->ns)

@@ -96,6 +96,25 @@ static void find_key_files(struct tree *tree, const char *service)
 	}
 }
 
+/* Whoever may run the image can read such a file, and a branch gets these values of its source. */
+static void warn_of_sealed(const struct tree *tree, const struct compose *c,
+			   const struct node *build)
+{
+	for (const struct map_item *i = NULL; (i = map_next(&c->confidential, i));) {
+		const char *path = *i->key == '/' ? compose_relative(c, tree->root, i->key) : "../";
+
+		if (!str_starts(path, "../") && access(i->key, F_OK) == 0 &&
+		    !ignored_for_certain(tree->ignored, path))
+			terminal_line(
+				stderr,
+				"warning: the values of %s are sealed, but the file also enters "
+				"the build of service %s; add the line `%s` to %s",
+				compose_relative(c, c->cwd, i->key), build->key, path,
+				compose_relative(c, c->cwd,
+						 compose_path(c, tree->root, ".dockerignore")));
+	}
+}
+
 /* --- the stand-in */
 
 static int copy_file(const FTSENT *entry, const char *to)
@@ -194,6 +213,7 @@ int build_contexts_add(struct build_contexts *contexts, const struct node *build
 	if (streq(context, compose_text(build, "context")))
 		tree.ignored = read_ignored(build);
 	find_key_files(&tree, build->key);
+	warn_of_sealed(&tree, contexts->compose, build);
 	r = tree.key_files ? make_stand_in(contexts, &tree) : 0;
 	if (r == 0)
 		return 0;

@@ -404,7 +404,9 @@ static int build_image(const struct building *b, const struct node *build, const
 	_cleanup_free_ char *nonce = id_new();
 	_cleanup_free_ char *draft =
 		xasprintf(IMAGE_BUILT "%s/%s:new-%s", b->project->manifest->ns, build->key, nonce);
-	_cleanup_(build_contexts_clear) struct build_contexts contexts = { 0 };
+	_cleanup_(build_contexts_clear) struct build_contexts contexts = {
+		.compose = &b->project->compose
+	};
 	bool caches = false, built = false;
 	int code = 0;
 

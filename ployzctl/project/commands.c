@@ -77,9 +77,11 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	builds_assume(project, explain);
-	if (secrets_prepare(ctl, project->manifest, project->supplied, false, &failure) < 0 ||
+	if (secrets_prepare(ctl, project->manifest, project->values.supplied, false, &failure) <
+		    0 ||
 	    plan_request(ctl, &request, ret, &failure) < 0)
 		return await_report(ctl, &failure);
+	compare_drop_unchanged(&project->values, &(*ret)->differences);
 	if (is_unnamed(&project->compose))
 		mistakes_check_unnamed(*ret, project->manifest);
 	return 0;
@@ -102,7 +104,7 @@ static int read_project(struct project *project, const struct project_options *o
 	/* Each service then runs the image that its build would be tagged with. */
 	if (build_obstacle(options))
 		project->compose.builds = NULL;
-	return code ?: values_choose(project);
+	return code;
 }
 
 /* The digest can cover an image only if the plan knows its id. */
@@ -152,7 +154,7 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 	if (!plan->n_refusals && !node_item(project.compose.builds, 0)) {
 		_cleanup_free_ char *digest = approval_digest(plan);
 
-		plan->digest = values_bind(&project, digest);
+		plan->digest = versions_bind(&project.values, digest);
 	}
 	if (ctl->options.json) {
 		session_json(&plan_schema, plan);
@@ -171,10 +173,10 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
  * the digest without them. */
 static int check_values(struct project *project, const struct plan *plan, struct deploy_task *task)
 {
-	_cleanup_free_ char *bound = NULL, *names = strv_join(project->supplied, ", ");
+	_cleanup_free_ char *bound = NULL, *names = strv_join(project->values.supplied, ", ");
 
 	project->digest = approval_digest(plan);
-	bound = values_bind(project, project->digest);
+	bound = versions_bind(&project->values, project->digest);
 	if (!streq(bound, task->digest))
 		return session_refuse(
 			FAILURE_STALE,
@@ -195,7 +197,7 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 	const bool dry_run = task->ctl->options.dry_run;
 	int code = 0;
 
-	if (!project->n_sets && !node_item(project->compose.builds, 0))
+	if (!project->values.n_sets && !node_item(project->compose.builds, 0))
 		return 0;
 	code = plan_project(project, dry_run, &plan);
 	if (plan && task->digest)
@@ -210,7 +212,7 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 	code = mistakes_confirm(task, plan, false);
 	if (code)
 		return code;
-	return builds_run(project, build) ?: values_store(project);
+	return builds_run(project, build) ?: versions_store(&project->values);
 }
 
 /* Returns the versions of secrets that the file leaves open. The caller frees the array. */
@@ -311,10 +313,13 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.no_port_check = options->no_port_check;
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;
-	task.supplied = project.supplied;
+	task.supplied = project.values.supplied;
+	task.values = &project.values;
 	task.unnamed = is_unnamed(&project.compose);
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options->build);
+	if (task.committed)
+		record_store(&project.values);
 	return watch_run(&watch, &task, code);
 }
 

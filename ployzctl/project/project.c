@@ -1,6 +1,7 @@
 /* Reads a manifest or a Compose project, whichever the files are. */
 #include "ployzctl/project/project.h"
 
+#include "lib/model/branch-env.h"
 #include "lib/model/derived.h"
 #include "ployzctl/deploy/branch-variables.h"
 #include "ployzctl/deploy/brief.h"
@@ -8,10 +9,9 @@
 void project_clear(struct project *project)
 {
 	free(project->digest);
-	for (size_t i = 0; i < project->n_sets; i++)
-		codec_clear(&secret_set_schema, &project->sets[i]);
-	free(project->sets);
-	strv_free(project->supplied);
+	own_clear(&project->own);
+	values_clear(&project->values);
+	reader_clear(&project->reader);
 	strv_free(project->pull);
 	release_free(project->release);
 	head_free(project->head);
@@ -77,6 +77,30 @@ static const struct manifest *get_committed(void *userdata)
 	if (!read_head(project))
 		project->head_code = read_release(project);
 	return project->release ? project->release->manifest : NULL;
+}
+
+static int read_own(struct project *project)
+{
+	const struct head *head = get_head(project);
+	struct own_values *own = &project->own;
+
+	if (own->reader || !head || head_is_empty(head) || !head->lineage)
+		return project->head_code;
+	project->reader.ns = head->ns;
+	*own = (struct own_values){ .reader = &project->reader,
+				    .branched_at = head->lineage->at ?: "" };
+	project->head_code =
+		branch_variables_read(project->ctl, head, &own->readable) ?: own_read(own);
+	return project->head_code;
+}
+
+static const char *get_own(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+
+	return !name_valid(project->compose.ns) || read_own(project)
+		       ? NULL
+		       : own_get(&project->own, NULL, name);
 }
 
 static bool has_refinements(const struct manifest *manifest)
@@ -163,22 +187,77 @@ static bool adapt_to_members(struct project *project)
 	return false;
 }
 
+static int print_shared(const struct project *project, const char *source)
+{
+	_cleanup_(project_clear) struct project other = {
+		.ctl = project->ctl,
+		.compose.ns = source,
+		.reader = { .ctl = project->ctl, .ns = source, .branch = project->head->ns }
+	};
+
+	other.values = (struct values){ .manifest = (struct manifest *)get_committed(&other),
+					.reader = &other.reader };
+	if (other.values.manifest)
+		compare_print_shared(&project->own, &project->values, source, &other.values);
+	return other.head_code;
+}
+
+static int adapt_to_branch(struct project *project)
+{
+	const struct lineage *lineage = project->head->lineage;
+	struct manifest *manifest = project->manifest;
+	int code = 0;
+
+	own_warn_unused(&project->own, &project->values);
+	for (char **name = project->own.secrets; name && *name; name++)
+		if (values_are_used(manifest, *name))
+			terminal_line(stderr,
+				      "secret %s/%s is the branch's own, and is used instead of "
+				      "the files",
+				      project->head->ns, *name);
+	pairs_free(&manifest->branch_env);
+	branch_env_inherit(&manifest->branch_env, &project->own.readable);
+	code = manifest_file_adapt(manifest, project->head->ns, lineage);
+	if (!code)
+		code = own_apply(&project->own, &project->values, true);
+	return code ?: print_shared(project, lineage->source);
+}
+
+static int choose_values(struct project *project)
+{
+	struct compose *c = &project->compose;
+	const bool is_lost = project->head && project->head->release && !project->release;
+	int code = 0;
+
+	project->reader.ns = c->ns;
+	project->values.committed = project->release ? project->release->manifest : NULL;
+	project->values.uses = steal(c->uses);
+	for (size_t i = 0; i < c->n_secrets; i++)
+		values_make(&project->values, c->secrets[i].name, c->secrets[i].value,
+			    c->secrets[i].size);
+	code = project->own.reader ? adapt_to_branch(project)
+				   : manifest_file_adapt(project->manifest, c->ns, NULL);
+	if (code)
+		return code;
+	return versions_choose(&project->values, &project->reader,
+			       (is_lost ? VERSIONS_LOST : 0U) |
+				       (project->own.reader ? VERSIONS_BRANCH : 0U));
+}
+
 static int open_namespace(struct project *project)
 {
 	const struct compose *c = &project->compose;
-	int code = c->ns ? read_head(project) : session_open(project->ctl);
+	int code = c->ns ? read_own(project) : session_open(project->ctl);
 
-	if (!code && (c->n_secrets || node_item(c->builds, 0)))
+	project->values =
+		(struct values){ .manifest = project->manifest, .reader = &project->reader };
+	if (!code && (c->n_secrets || node_item(c->builds, 0) || project->own.reader))
 		code = read_release(project);
 	if (code || !c->ns)
 		return code;
 	if (c->project && !adapt_to_members(project))
 		derived_apply(project->manifest, NULL);
-	if (!project->head || head_is_empty(project->head) || !project->head->lineage)
-		return manifest_file_adapt(project->manifest, c->ns, NULL);
-	pairs_free(&project->manifest->branch_env);
-	code = branch_variables_read(project->ctl, project->head, &project->manifest->branch_env);
-	return code ? code : manifest_file_adapt(project->manifest, c->ns, project->head->lineage);
+	return choose_values(project);
 }
 
 /* --- the files */
@@ -339,6 +418,8 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->has_volume = project->offline ? NULL : has_volume;
 	c->get_head = project->offline ? NULL : get_head;
 	c->get_committed = project->offline ? NULL : get_committed;
+	c->get_own = project->offline ? NULL : get_own;
+	project->reader.ctl = project->ctl;
 	c->userdata = project;
 	if (!code && options->files)
 		code = check_confined(c, options->files[0]) ?: read_first(c, options->files[0]);

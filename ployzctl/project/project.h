@@ -1,7 +1,7 @@
 /* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
  * project needs before it is deployed: its secrets and its images. watch.h has `deploy --watch`.
  *
- * It may use syntax/, ployzctl/, access/, diagnosis/, deploy/, data/, daily/, compose/
+ * It may use syntax/, ployzctl/, access/, values/, diagnosis/, deploy/, data/, daily/, compose/
  * and lib/.
  */
 #ifndef PLOYZ_PLOYZCTL_PROJECT_H
@@ -23,17 +23,17 @@ struct project {
 	int head_code;
 	struct head *head;	 /* NULL: the namespace has none */
 	struct release *release; /* the committed one, or NULL */
-	char **supplied;	 /* the secrets that get a new version */
-	struct secret_set *sets; /* those versions */
-	size_t n_sets;
-	char *digest; /* of the approved plan, without the values in `sets` */
-	char **pull;  /* the services that --pull selects */
+	struct secret_reader reader;
+	struct values values;
+	struct own_values own; /* its reader is NULL unless the namespace is a branch */
+	char *digest;	       /* of the approved plan, without the new values */
+	char **pull;	       /* the services that --pull selects */
 };
 
 /* --- project.c */
 
 /* Reads the files, and prints their errors or their notes. Unless `offline` is set, it opens the
- * session. The caller clears the project in every case. */
+ * session, and chooses the versions of the secrets. The caller clears the project in every case. */
 int project_read(struct project *project, const struct compose_options *options);
 void project_clear(struct project *project);
 
@@ -43,16 +43,6 @@ void project_clear(struct project *project);
 void notes_print(const struct project *project);
 /* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
 char *notes_hash(const struct project *project);
-
-/* --- values.c */
-
-/* Pins the project's secrets to stored versions with the same values, or else to new versions,
- * which values_store() writes. */
-int values_choose(struct project *project);
-int values_store(const struct project *project);
-/* Returns the digest that operators see: `digest`, extended to the values that the deploy will
- * store. The caller frees it. */
-char *values_bind(const struct project *project, const char *digest);
 
 /* --- builder.c */
 
@@ -88,6 +78,7 @@ bool ignored_for_certain(char *const *lines, const char *path);
 /* --- build-context.c */
 
 struct build_contexts {
+	const struct compose *compose;
 	struct pairs stand_ins; /* directory → temporary one that lacks its key files */
 	char *directory;	/* that has them, or NULL */
 };

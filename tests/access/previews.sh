@@ -89,6 +89,50 @@ lacks 'ci.conf|notes.txt|ignored'
 [ -s "$project/ci.conf" ] || wrong 'the context is gone'
 case_result "the key deploys its build, which has no context and no recovery file, on $LAB_ENGINE"
 
+owner() { # owner VERB…: builds like the job, with the key for all namespaces.
+	(cd "$work/billing" && DOCKER_HOST=$job_engine ctl "$@")
+}
+borrow() { # borrow IMAGE [REPLICAS]
+	echo "{namespace: pr-9, services: {a: {image: '$1', replicas: ${2:-1}, command: [/bin/testsvc], stop_grace: 0s}}}" >"$work/pr-9.yaml"
+	key ci deploy -f "$work/pr-9.yaml"
+}
+mkdir "$work/billing"
+cp "$project/Dockerfile" "$project/compose.yaml" "$work/billing"
+echo KEY=canary >"$work/billing/.env"
+must owner deploy
+prints 'the values of .env are sealed, but the file also enters the build'
+built=$(ctl ns manifest billing | sed -n 's/^    image: //p')
+id=$(at m1 engine_api GET "/images/$built/json" | sed -n 's/.*"Id":"\([^"]*\)".*/\1/p')
+echo .env >"$work/billing/.dockerignore"
+must owner deploy
+lacks sealed
+for name in "$built" "$id" "${built#*:}"; do
+	fails 'a build of namespace billing' borrow "$name"
+	fails 'a build of namespace billing' borrow "$name" 0
+done
+fails 'a build of namespace billing|cannot fetch' borrow "${built#localhost/}"
+must borrow "$(ctl ns manifest pr-1 | sed -n 's/^    image: //p')"
+case_result "refused: deploying the build of another namespace, by name or by id, on $LAB_ENGINE (leased checks the key)"
+
+shop
+must owner deploy --namespace staging
+must ctl promote staging shop
+must key ci branch shop pr-5 --yes
+must key ci scale pr-5/web=2
+must key ci rollback pr-5
+case_result 'the key branches a source that runs the promoted build of a third namespace'
+
+add_key ada --namespaces '*' --system --cluster
+must key ada ns policy shop privileged=true --why '[output:shop/m1/0123456789ab]'
+must ctl --json ns policy shop
+prints '"operator":"ada"'
+prints '"\[output:shop/m1/0123456789ab\]"'
+must ctl ns policy shop
+prints ': \[output:shop/m1/0123456789ab\]'
+echo >"$work/empty.conf"
+fails 'the file is empty' key empty status
+case_result "a policy names the key that has set it, and the operator's text stays text"
+
 before=$(at m1 engine_api GET "/images/$image/json" | grep -o '"Id":"[^"]*"')
 saves "sed -i 's,localhost/ployz/pr-1/web:[0-9a-f]*,$image,' ./*.json"
 must job deploy --namespace pr-1

@@ -39,6 +39,7 @@ leased.secret.seal pattern,brancher {"namespace":"shop","name":"password"}
 placerd.risk all {}
 placerd.plan reader {"manifest":$MANIFEST}
 agentd.rebind brancher {"namespace":"pr-1","version":1,"original":$SECRET}
+agentd.open brancher {"namespace":"pr-1","version":1,"original":$SECRET}
 agentd.lend reader {"original":$SECRET}
 agentd.compare - {"original":$SECRET,"candidate":$SECRET}
 agentd.list all {"namespace":"shop"}

@@ -43,6 +43,9 @@ echo PASSWORD=two >"$work/shop/.env"
 ok 'it deploys a change' new deploy
 ! release_has health || is "$(derived_keys old)" "$KEYS" "the release's daemons have got the derived keys"
 ok "the release's client finds no change" old plan
+echo '{"PASSWORD":"own"}' >"$work/own"
+ok 'it stores the values of a branch' old secret set staging/compose-env-web -f "$work/own"
+ok 'and creates that branch' old branch shop staging --to m1
 lab_stop
 
 lab_start 'this tree starts' "$TESTED"
@@ -50,6 +53,12 @@ printf '    expose: [8080]\n    depends_on: [db]\n  db: {image: any, restart: al
 KEYS='check_from_image check_interval check_ports check_retries fail_fast follow_addresses sticky'
 ok 'it deploys the project, with a further service' new deploy
 is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
+run new deploy --namespace staging
+exits 0 "it deploys to the release's branch"
+is "$(new --json ns manifest staging | grep -o '"secret":"[^"]*"')" '"secret":"ployz-branch-env-web"' '  which keeps its values'
+like "$(old deploy --namespace staging 2>&1)" 'this ployzctl is too old' "the release's client cannot replace them"
+ok '  but it can scale the branch' old scale staging/web=2
+ok '  and remove it' old ns rm staging --volumes --yes
 while read -r command <&4; do
 	# shellcheck disable=SC2086 # the words of the command
 	ok "the release's \`$command\` works" old $command

@@ -15,7 +15,7 @@ layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/planner/ placerd/recovery/ placerd/
 layers ployz-volume/
-layers ployzctl/syntax/ ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/diagnosis/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/failover/ ployzctl/protect/ ployzctl/schema/ ployzctl/dev/ ployzctl/setup/ ployzctl/mcp/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/syntax/ ployzctl/ ployzctl/compose/ ployzctl/access/ ployzctl/values/ ployzctl/gateway/ ployzctl/diagnosis/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/failover/ ployzctl/protect/ ployzctl/schema/ ployzctl/dev/ ployzctl/setup/ ployzctl/mcp/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 layers timerd/
 END

@@ -1,0 +1,99 @@
+/* Keeps a rollback from returning a branch to the values of its source. */
+#include "ployzctl/data/rollback-values.h"
+
+#include "lib/model/branch-env.h"
+
+void rollback_values_clear(struct rollback_values *r)
+{
+	revisions_clear(&r->current);
+	values_clear(&r->values);
+	own_clear(&r->own);
+	reader_clear(&r->reader);
+}
+
+static bool has_variables(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (const struct setting *at = NULL;
+		     (at = service_secret(&manifest->services[i], at));)
+			if (at->field && secret_is_generated(at->secret))
+				return true;
+	return false;
+}
+
+static bool is_before(const struct secret_version *version, const char *time)
+{
+	return strcmp(version->since ?: "", time) < 0;
+}
+
+/* A version from before the branch was created is a copy of the source's. */
+static void replace_copies(struct rollback_values *r)
+{
+	const struct manifest *manifest = r->values.manifest;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_secret(&manifest->services[i], at));) {
+			const struct secret *secret =
+				secret_is_generated(at->secret)
+					? NULL
+					: reader_secret(&r->reader, at->secret);
+			const struct secret_version *pinned =
+				secret ? secret_version(secret, at->version) : NULL;
+
+			if (pinned && is_before(pinned, r->own.branched_at) &&
+			    !is_before(secret_version(secret, 0), r->own.branched_at))
+				at->version = secret_version(secret, 0)->version;
+		}
+}
+
+/* The revision's own versions count as the running ones, so that equal values change nothing. */
+static int apply_own(struct rollback_values *r)
+{
+	_cleanup_(manifest_freep) struct manifest *stored =
+		codec_copy(&manifest_schema, r->values.manifest);
+	_cleanup_free_ char *before = manifest_hash(stored), *after = NULL;
+	int code = own_read(&r->own);
+
+	r->values.committed = stored;
+	replace_copies(r);
+	if (!code && (r->own.sealed.count || r->own.secrets)) {
+		code = own_check_stored(&r->own, &r->values);
+		branch_env_inherit(&r->own.readable, &stored->branch_env);
+		if (!code)
+			code = own_apply(&r->own, &r->values, true);
+		if (!code)
+			code = versions_choose(&r->values, &r->reader, VERSIONS_BRANCH);
+	}
+	r->values.committed = NULL;
+	after = manifest_hash(r->values.manifest);
+	r->is_changed = !streq(before, after);
+	return code;
+}
+
+int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,
+			  const struct revisions *revisions)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct release *release = revisions->items[0].content;
+	const struct revision_list *list = &revisions->list;
+	const int64_t current = REVISION_CURRENT;
+	int code = 0;
+
+	r->reader = (struct secret_reader){ .ctl = ctl, .ns = release->ns };
+	r->own = (struct own_values){ .reader = &r->reader, .branched_at = list->branched_at };
+	r->values = (struct values){ .manifest = release->manifest, .reader = &r->reader };
+	if (revisions->items[0].number == list->rows[list->count - 1].number)
+		return 0;
+	if (list->branched_at)
+		code = apply_own(r);
+	if (code || !has_variables(release->manifest))
+		return code;
+	if (revisions_read(ctl, release->ns, &current, 1, &r->current, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (r->current.items[0].content)
+		r->values.committed = r->current.items[0].content->manifest;
+	for (size_t i = 0; r->values.committed && i < r->values.n_sets; i++)
+		r->values.sets[i].keep = secret_pinned(r->values.committed, r->values.sets[i].name);
+	return 0;
+}
