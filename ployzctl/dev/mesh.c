@@ -78,8 +78,9 @@ int verb_dev_mesh(struct ployzctl *ctl, const struct command *command)
 	uint64_t until_usec;
 	int code = session_open(ctl);
 
+	/* A lab that needs a repair keeps running, also if its bus does not answer now. */
 	if (code)
-		return code;
+		return old && !ctl->signalled ? EXIT_DONE : code;
 	if (read_ids(command->words + 1, &machines, &missing) < 0) {
 		session_report(&missing);
 		return EXIT_NO;
