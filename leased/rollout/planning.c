@@ -2,7 +2,7 @@
  * them. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/bus/scope.h"
+#include "lib/bus/scope-images.h"
 #include "lib/model/refit.h"
 #include "lib/model/approval.h"
 #include "lib/model/derived.h"
@@ -241,36 +241,14 @@ static enum phase_result refuse_unconfirmed(struct rollout *r)
 		r->ns, plan_fresh_volume(r->plan)->name);
 }
 
-static bool may_copy_any(const struct operator_record *signer, char *const *namespaces)
-{
-	for (; namespaces && *namespaces; namespaces++)
-		if (scope_may_copy(signer, *namespaces))
-			return true;
-	return false;
-}
-
 /* A stored revision was checked when it was deployed. */
 static enum phase_result check_images(struct rollout *r)
 {
-	const struct pairs *all = &r->plan->image_owners;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	for (size_t i = 0; r->signer && r->request->manifest && i < all->count; i++) {
-		_cleanup_(strv_freep) char **owners = strv_split(all->items[i].value, " ");
-
-		if (may_copy_any(r->signer, owners))
-			continue;
-		if (!owners || streq(owners[0], IMAGE_OWNER_UNKNOWN))
-			return rollout_failf(
-				r, FAILURE_REFUSED, "use the image by its name",
-				"cannot deploy service %s: its image has no name that shows its "
-				"owner, and operator %s does not have every namespace",
-				all->items[i].key, r->signer->name);
-		return rollout_failf(r, FAILURE_REFUSED,
-				     "build the image in this project, or use one from a registry",
-				     "cannot deploy service %s: its image is a build of namespace "
-				     "%s, which operator %s may neither use nor branch",
-				     all->items[i].key, owners[0], r->signer->name);
-	}
+	if (r->signer && r->request->manifest &&
+	    scope_images_check(r->signer, &r->plan->image_owners, &failure) < 0)
+		return rollout_fail(r, &failure);
 	return PHASE_DONE;
 }
 

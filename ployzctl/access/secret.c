@@ -4,7 +4,8 @@
 #include <unistd.h>
 
 #include "lib/codec/text.h"
-#include "ployzctl/access/access.h"
+#include "lib/model/branch-env.h"
+#include "ployzctl/access/reader.h"
 #include "ployzctl/compose/compose.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
@@ -188,7 +189,7 @@ int secrets_running_release(struct ployzctl *ctl, const struct head *head, struc
 void secret_warn_unused(const struct manifest *manifest, const char *name)
 {
 	_cleanup_(strv_freep) char **used = NULL;
-	_cleanup_free_ char *names = NULL;
+	_cleanup_free_ char *names = NULL, *meant = xasprintf(SECRET_OF_PROJECT "secret-%s", name);
 
 	for (size_t i = 0; i < manifest->n_services; i++)
 		for (const struct setting *at = NULL;
@@ -200,12 +201,33 @@ void secret_warn_unused(const struct manifest *manifest, const char *name)
 						 : xstrdup(at->secret));
 	if (strv_contains(used, name) || registry_host(name) || streq(name, SECRET_BRANCH_ENV))
 		return;
+	if (strv_contains(used, meant)) {
+		terminal_line(stderr,
+			      "warning: no service of the branch uses secret %s/%s; to replace the "
+			      "project's secret %s, run `ployzctl secret set %s/%s`",
+			      manifest->ns, name, name, manifest->ns, meant);
+		return;
+	}
 	names = strv_join(used, ", ");
 	terminal_line(
 		stderr,
 		"warning: no service of the branch uses secret %s/%s; %s%s%sto replace variables, "
 		"store an env file with `ployzctl secret set %s/" SECRET_BRANCH_ENV "`",
 		manifest->ns, name, used ? "it uses " : "", names, used ? "; " : "", manifest->ns);
+}
+
+/* Returns a variable (borrowed) that both `branch --env` and this env file set, or NULL. */
+static const char *find_readable(const struct secret_input *set, const struct pairs *readable)
+{
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (streq(set->name, SECRET_BRANCH_ENV))
+		dotenv_parse(set->name, set->value, set->size, &variables, &failure);
+	for (size_t i = 0; i < readable->count; i++)
+		if (pairs_get(&variables, readable->items[i].key))
+			return readable->items[i].key;
+	return NULL;
 }
 
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
@@ -216,6 +238,7 @@ static int send_after_running(const struct secret_input *set, const struct secre
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(release_freep) struct release *release = NULL;
+	const char *readable = NULL;
 	int64_t running;
 
 	if (secrets_running_release(set->ctl, head, &release, &failure) < 0)
@@ -223,6 +246,12 @@ static int send_after_running(const struct secret_input *set, const struct secre
 	if (!release)
 		return send_version(set, before, snapshot, version + SECRET_VERSIONS_SKIPPED, 0,
 				    ret);
+	readable = find_readable(set, &release->manifest->branch_env);
+	if (readable)
+		return session_refuse(
+			FAILURE_INVALID,
+			"remove it from the file, or create the branch again with --env-file",
+			"cannot store variable %s: `branch --env` sets it too", readable);
 	if (head->lineage && head->n_services)
 		secret_warn_unused(release->manifest, set->name);
 	running = secret_pinned(release->manifest, set->name);
@@ -261,14 +290,35 @@ int secret_input_store(const struct secret_input *set)
 	return print_stored(set->ctl, stored);
 }
 
-static int check_env_file(const struct secret_input *set, const char *file)
+/* A variable that the new file lacks keeps its value, because it would get that of the source. */
+static int merge_env_file(struct secret_input *set, const char *file)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = set->ctl, .ns = set->ns };
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 }, earlier = { NULL, 0 };
+	const struct plaintext *stored = NULL;
+	int code = 0;
 
-	return dotenv_parse(file, set->value, set->size, &variables, &failure) < 0
-		       ? session_report(&failure)
-		       : 0;
+	if (dotenv_parse(file, set->value, set->size, &variables, &failure) < 0)
+		return session_report(&failure);
+	code = session_open(set->ctl);
+	stored = code ? NULL : reader_open(&reader, set->name, 0);
+	if (failure_is_set(&reader.failure))
+		return reader_report(&reader, set->name);
+	if (!stored)
+		return code;
+	/* The new file also replaces a line with an error. */
+	dotenv_parse(set->name, stored->text, stored->size, &earlier, &failure);
+	branch_env_inherit(&variables, &earlier);
+	secret_input_clear(set);
+	set->value = dotenv_text(&variables);
+	set->size = strlen(set->value);
+	if (set->size > (size_t)SECRET_VALUE_MAX)
+		return session_refuse(FAILURE_TOO_LARGE, "remove the secret first",
+				      "cannot store secret %s/%s: with its earlier variables, it "
+				      "has more than %d bytes",
+				      set->ns, set->name, SECRET_VALUE_MAX);
+	return 0;
 }
 
 int verb_secret_set(struct ployzctl *ctl, const struct command *command)
@@ -283,7 +333,7 @@ int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 	if (!code)
 		code = secret_input_read(&set, options->file, "Value: ");
 	if (!code && streq(set.name, SECRET_BRANCH_ENV))
-		code = check_env_file(&set, options->file ?: "stdin");
+		code = merge_env_file(&set, options->file ?: "stdin");
 	return code ? code : secret_input_store(&set);
 }
 
@@ -433,6 +483,11 @@ int verb_secret_rm(struct ployzctl *ctl, const struct command *command)
 
 	if (code)
 		return code;
+	if (streq(name, SECRET_BRANCH_ENV))
+		terminal_line(stderr,
+			      "warning: without this secret, the next deploy gives %s the values "
+			      "of the project's files",
+			      ns);
 	question = xasprintf("Remove every version of secret %s/%s? Rollbacks to revisions that "
 			     "use it will fail.",
 			     ns, name);

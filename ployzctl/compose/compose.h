@@ -75,6 +75,8 @@ struct compose {
 	/* Returns the value that the namespace has as a branch, or NULL. NULL: there is no cluster.
 	 */
 	const char *(*get_own)(void *userdata, const char *name);
+	/* Likewise, whether it has its own version of a secret. */
+	bool (*has_own_secret)(void *userdata, const char *name);
 	void *userdata;
 
 	struct document *document;
@@ -90,6 +92,7 @@ struct compose {
 	size_t read_bytes;
 	struct uses **all_uses; /* those of the nodes */
 	size_t n_all_uses, n_used;
+	struct node *selectors; /* a list of each `extends` and `include` */
 
 	struct node *project; /* in long forms, with only the active services */
 	const char *name, *ns;
@@ -166,6 +169,7 @@ bool compose_has(const struct node *list, const char *text);
 
 /* --- uses.c */
 
+#define USES_TESTED "+" /* before the name of a variable in ${NAME:+TEXT} that has a value */
 /* The result belongs to `c`. */
 struct uses *uses_new(struct compose *c, const char *text);
 /* Appends the use, and then those of its value, which may be NULL. */
@@ -174,7 +178,8 @@ void uses_add(struct compose *c, struct uses *uses, struct use use, const struct
  *
  *   places  `SERVICE env KEY`, `SERVICE files PATH` or `SERVICE COMMAND INDEX` → a list of
  *           [name, begin, end, depth]
- *   fixed   a variable → a key that only a translation of the files can give another value */
+ *   fixed   a variable → a key that only a translation of the files can give another value
+ *   passed  a variable that is not set → a map of the services that would get it */
 void uses_record(struct compose *c);
 extern const char *const uses_commands[4]; /* the paths of a service's commands */
 

@@ -1,5 +1,6 @@
 /* Copies the project's files, secrets and configs into the `files` of a manifest. */
 #include "ployzctl/compose/compose.h"
+#include "lib/model/secret.h"
 #include "ployzctl/key-files.h"
 
 #include <fnmatch.h>
@@ -247,9 +248,8 @@ const char *files_mode(const struct compose *c, const struct node *mode)
 
 /* An application may use the final line feed of its key as a part of it, so a file from Unix stays
  * as it is. */
-static struct node *secret_of(struct compose *c, const struct node *secret)
+static struct node *secret_of(struct compose *c, const struct node *secret, const char *label)
 {
-	const char *label = compose_print(c, "secret-%s", secret->key);
 	const struct node *path = compose_at(secret, "file");
 	size_t size = 0;
 	char *bytes = path ? compose_read(c, path, path->text, &size) : NULL;
@@ -281,6 +281,8 @@ static void add_content(const struct compose_service *s, const struct node *defi
 	const struct node *external = compose_at(defined, "external"),
 			  *path = compose_at(defined, "file");
 	struct node *files = node_make(s->to, "files", NODE_MAP);
+	const char *label = compose_print(c, "secret-%s", defined->key);
+	const char *stored = compose_name(c, compose_print(c, SECRET_OF_PROJECT "%s", label));
 
 	if (external && node_boolean(external) != 0) {
 		const char *name = compose_name(c, compose_text(defined, "name")
@@ -290,6 +292,9 @@ static void add_content(const struct compose_service *s, const struct node *defi
 			     name);
 		compose_put(node_set(files, target, node_new(defined, NODE_MAP)), "secret", defined,
 			    name);
+	} else if (secret && c->has_own_secret && c->has_own_secret(c->userdata, stored)) {
+		compose_put(node_set(files, target, node_new(defined, NODE_MAP)), "secret", defined,
+			    stored);
 	} else if (!path && !compose_at(defined, "content") && compose_at(defined, "environment")) {
 		compose_error(
 			c, defined,
@@ -300,7 +305,7 @@ static void add_content(const struct compose_service *s, const struct node *defi
 			      "%s has no value; write `file`, `environment` or `external: true`",
 			      defined->key);
 	} else if (secret) {
-		node_set(files, target, secret_of(c, defined));
+		node_set(files, target, secret_of(c, defined, label));
 	} else if (path) {
 		add_checked(c, path, path->text, target, s->to);
 	} else {

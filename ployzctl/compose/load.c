@@ -121,6 +121,7 @@ static struct node *extend(struct part *part, struct node *services, struct node
 
 	if (!extends || extends->tag == NODE_RESET || compose_is_full(c, extends))
 		return service;
+	node_add(c->selectors, node_copy(extends));
 	extends->tag = NODE_RESET;
 	if (file) {
 		const char *path = compose_path(c, directory, file);
@@ -250,6 +251,7 @@ static struct node *include(struct part *parent, const struct node *item, struct
 		compose_error(c, item, "`include` needs a path; write `include: [other.yaml]`");
 		return merged;
 	}
+	node_add(c->selectors, node_copy(item));
 	part.directory = compose_text(item, "project_directory") ?: compose_path(c, first, "..");
 	read_variables(&part, node_get(item, "env_file"));
 	root = load_part(&part, files);

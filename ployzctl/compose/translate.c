@@ -85,6 +85,24 @@ static void take_image(const struct compose_service *s)
 	}
 }
 
+/* The env file of a CI job need not have the variables that the branch has itself. */
+static void keep_own_variables(const struct compose_service *s)
+{
+	struct compose *c = s->compose;
+	const struct head *head =
+		c->get_head && compose_at(s->from, "env_file") ? c->get_head(c->userdata) : NULL;
+	const struct service *committed =
+		head && head->lineage ? compose_committed(c, s->to) : NULL;
+
+	for (size_t i = 0; committed && i < committed->env.count; i++) {
+		const char *name = committed->env.items[i].key;
+
+		if (c->get_own(c->userdata, name) && !node_get(node_get(s->to, "env"), name))
+			node_set(node_make(s->to, "env", NODE_MAP), compose_print(c, "%s", name),
+				 node_string(s->from, ""));
+	}
+}
+
 static void take_service(struct compose *c, const struct node *from, struct node *services)
 {
 	const struct compose_service s = { c, from, node_new(from, NODE_MAP) };
@@ -111,6 +129,7 @@ static void take_service(struct compose *c, const struct node *from, struct node
 		if (strstr(value->text, "{{.Task.") || strstr(value->text, "{{.Node.") ||
 		    strstr(value->text, "{{.Service."))
 			compose_warn(c, value, "the templates of Swarm are not expanded");
+	keep_own_variables(&s);
 	runtime_translate(&s);
 	networks_translate(&s);
 	ports_translate(&s);

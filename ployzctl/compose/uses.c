@@ -94,7 +94,9 @@ static void add_places(const struct compose *c, const struct node *service, cons
 /* The other keys select no data and no outside service, or a branch replaces them. */
 static void add_service(const struct compose *c, const struct node *service)
 {
-	static const char *const keys[] = { "image", "env", "files", "mounts", "extra_hosts" };
+	static const char *const keys[] = { "image",	   "env",	  "files",
+					    "mounts",	   "extra_hosts", "hostname",
+					    "working_dir", "user",	  "devices" };
 
 	add_places(c, service, "env");
 	add_places(c, service, "files");
@@ -107,18 +109,35 @@ static void add_service(const struct compose *c, const struct node *service)
 		      compose_print(c, "%s build", service->key));
 }
 
+/* Adds what only the service of the project shows. */
+static void add_written(const struct compose *c, const struct node *service)
+{
+	json_t *passed = json_object_get(c->uses, "passed");
+
+	add_all_fixed(c, node_get(service, "env_file"),
+		      compose_print(c, "%s env_file", service->key));
+	NODE_EACH (value, node_get(service, "environment")) {
+		if (!value->key || !node_is_null(value))
+			continue;
+		if (!json_object_get(passed, value->key))
+			json_object_set_new(passed, value->key, json_object());
+		json_object_set_new(json_object_get(passed, value->key),
+				    compose_name(c, service->key), json_true());
+	}
+}
+
 void uses_record(struct compose *c)
 {
 	static const char *const contents[] = { "secrets", "configs" };
 
-	if (!c->n_used || c->n_used > USES_MAX)
+	if ((!c->n_used && !c->usage.unset->count) || c->n_used > USES_MAX)
 		return;
-	c->uses = json_pack("{s:{}, s:{}}", "places", "fixed");
+	c->uses = json_pack("{s:{}, s:{}, s:{}}", "places", "fixed", "passed");
+	add_all_fixed(c, c->selectors, "extends or include");
 	NODE_EACH (service, node_get(c->manifest, "services"))
 		add_service(c, service);
 	NODE_EACH (service, node_get(c->project, "services"))
-		add_all_fixed(c, node_get(service, "env_file"),
-			      compose_print(c, "%s env_file", service->key));
+		add_written(c, service);
 	for (size_t i = 0; i < ARRAY_SIZE(contents); i++)
 		NODE_EACH (item, node_get(c->project, contents[i]))
 			add_all_fixed(c, node_get(item, "file"), contents[i]);

@@ -135,10 +135,11 @@ static bool expand_argument(struct expansion *e, struct use use, const char *sig
 	const size_t index = e->uses->count;
 	bool valid = false;
 
-	if (*sign == '-')
-		uses_add(e->compose, e->uses, use, NULL);
+	if (*sign == '+')
+		use.name = compose_print(e->compose, USES_TESTED "%s", use.name);
+	uses_add(e->compose, e->uses, use, NULL);
 	valid = expand(e, sign + 1, end, use.depth + 1);
-	if (*sign == '-' && index < e->uses->count)
+	if (index < e->uses->count)
 		e->uses->items[index].end = e->text.size;
 	return valid;
 }
@@ -150,7 +151,9 @@ static bool substitute(struct expansion *e, const char *p, const char *end, int 
 	const char *rest = name_end(p, end), *sign = rest + (rest < end && *rest == ':');
 	const char *name = compose_print(e->compose, "%.*s", (int)(rest - p), p);
 	const char *value = variables_use(e->compose, e->scope, e->at, name);
-	const bool set = value && (*value || sign == rest);
+	/* An empty value of a branch does not select the default, which may be production's. */
+	const bool set =
+		value && (*value || sign == rest || (*sign == '-' && own_value(e->compose, name)));
 	const struct use use = { name, e->text.size, e->text.size + strlen(value ?: ""), depth,
 				 rest < end && *sign == '+' };
 

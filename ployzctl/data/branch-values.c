@@ -158,12 +158,17 @@ static int copy_secrets(struct branch_values *b, bool replace_own)
 int branch_values_apply(struct branch_values *b, bool replace_own)
 {
 	_cleanup_(secret_text_freep) char *file = dotenv_text(&b->own.sealed);
-	const int code = own_apply(&b->own, &b->values, false);
+	const int code = own_apply(&b->own, &b->values);
 
 	if (code)
 		return code;
 	if (*file)
 		values_make(&b->values, SECRET_BRANCH_ENV, file, strlen(file));
+	if (b->parent.sealed.count || b->parent.secrets)
+		terminal_line(
+			stderr,
+			"the own values of %s pass to its branch, unless this command sets them",
+			b->source.ns);
 	compare_print_shared(&b->own, &b->values, b->source.ns, NULL);
 	return versions_choose(&b->values, &b->target, 0) ?: copy_secrets(b, replace_own);
 }

@@ -44,7 +44,7 @@ static int prepare_changed(struct deploy_task *task, const struct values *values
 
 	terminal_line(
 		stderr,
-		"the branch keeps its newer own values, so the rollback is recorded as a deploy");
+		"the branch keeps its newer own values, so any change is recorded as a deploy");
 	if (!options->why)
 		options->why = xasprintf("rollback to revision %lld, with the values of the branch",
 					 (long long)task->to);
@@ -222,7 +222,7 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	code = deploy_task_run(&task);
 	if (task.committed && values.is_changed)
 		record_store(&values.values);
-	if ((!code || task.committed) && !ctl->ended && !options->current)
+	if ((!code || task.committed) && !ctl->ended && !options->current && !values.is_changed)
 		note_scale(ctl, &revisions.list, revision);
 	return code;
 }

@@ -114,7 +114,7 @@ static const char *dropped(const struct route_trust *old, const struct route_tru
 			return old->networks[i];
 	}
 	if (old && strv_count(old->headers) && !trust->limited)
-		return old->headers[0];
+		return "the headers of an earlier --header";
 	return old && old->proxy_protocol && !trust->proxy_protocol ? "the PROXY protocol" : NULL;
 }
 

@@ -1,4 +1,5 @@
 /* `ployzctl plan`, `deploy` and `convert`. */
+#include "lib/bus/scope-images.h"
 #include "lib/model/approval.h"
 #include "ployzctl/project/project.h"
 #include "ployzctl/project/watch.h"
@@ -69,6 +70,25 @@ static bool is_unnamed(const struct compose *c)
 	return c->project && !c->options->ns && !node_get(c->project, "name");
 }
 
+/* leased refuses such a deploy, so a plan must not promise it. A read-only key plans for another.
+ */
+static int check_images(struct ployzctl *ctl, const struct plan *plan)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(operator_record_freep) struct operator_record *own = NULL;
+	_cleanup_free_ char *subject = NULL;
+
+	if (!plan->image_owners.count || !ctl->context.operator_)
+		return 0;
+	subject = subject_make(SUBJECT_OPERATOR, ctl->context.operator_, NULL);
+	if (await_entry(ctl, STREAM_INTENT, subject, 0, &operator_record_schema, (void *)&own,
+			&failure) < 0 ||
+	    (own && !operator_only_reads(own) &&
+	     scope_images_check(own, &plan->image_owners, &failure) < 0))
+		return await_report(ctl, &failure);
+	return 0;
+}
+
 /* Plans without building or storing anything. The caller frees *ret. */
 static int plan_project(const struct project *project, bool explain, struct plan **ret)
 {
@@ -84,7 +104,7 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	compare_drop_unchanged(&project->values, &(*ret)->differences);
 	if (is_unnamed(&project->compose))
 		mistakes_check_unnamed(*ret, project->manifest);
-	return 0;
+	return check_images(ctl, *ret);
 }
 
 /* Returns the option that rules out a build, or NULL. */
@@ -148,7 +168,7 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 	const int code =
 		read_project(&project, command->options) ?: plan_project(&project, true, &plan);
 
-	if (!plan)
+	if (code || !plan)
 		return code;
 	free(steal(plan->digest));
 	if (!plan->n_refusals && !node_item(project.compose.builds, 0)) {
@@ -200,7 +220,7 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 	if (!project->values.n_sets && !node_item(project->compose.builds, 0))
 		return 0;
 	code = plan_project(project, dry_run, &plan);
-	if (plan && task->digest)
+	if (!code && plan && task->digest)
 		code = check_values(project, plan, task);
 	if (code || !plan)
 		return code;
@@ -318,6 +338,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.unnamed = is_unnamed(&project.compose);
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options->build);
+	if (!code && ctl->options.dry_run)
+		code = check_images(ctl, task.plan);
 	if (task.committed)
 		record_store(&project.values);
 	return watch_run(&watch, &task, code);

@@ -103,6 +103,13 @@ static const char *get_own(void *userdata, const char *name)
 		       : own_get(&project->own, NULL, name);
 }
 
+static bool has_own_secret(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+
+	return !read_own(project) && strv_contains(project->own.secrets, name);
+}
+
 static bool has_refinements(const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
@@ -219,7 +226,7 @@ static int adapt_to_branch(struct project *project)
 	branch_env_inherit(&manifest->branch_env, &project->own.readable);
 	code = manifest_file_adapt(manifest, project->head->ns, lineage);
 	if (!code)
-		code = own_apply(&project->own, &project->values, true);
+		code = own_apply(&project->own, &project->values);
 	return code ?: print_shared(project, lineage->source);
 }
 
@@ -237,6 +244,8 @@ static int choose_values(struct project *project)
 			    c->secrets[i].size);
 	code = project->own.reader ? adapt_to_branch(project)
 				   : manifest_file_adapt(project->manifest, c->ns, NULL);
+	if (!code && !project->own.reader && project->head && project->head->lineage)
+		code = own_check_removed(&project->reader, project->head->lineage);
 	if (code)
 		return code;
 	return versions_choose(&project->values, &project->reader,
@@ -419,6 +428,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->get_head = project->offline ? NULL : get_head;
 	c->get_committed = project->offline ? NULL : get_committed;
 	c->get_own = project->offline ? NULL : get_own;
+	c->has_own_secret = project->offline ? NULL : has_own_secret;
 	project->reader.ctl = project->ctl;
 	c->userdata = project;
 	if (!code && options->files)

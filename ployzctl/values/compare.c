@@ -76,16 +76,18 @@ static bool has_own_secret(const struct sharing *s, const struct setting *settin
 static bool add_variables(struct sharing *s, const struct place *place, const char *theirs)
 {
 	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
-	bool has_own = false;
+	const char *text = place->uses ? place_text(s->values, place) : NULL;
+	struct use use;
 
-	if (place->uses)
-		place_variables(place->uses, place_text(s->values, place), &variables);
+	place_variables(place->uses, text, &variables);
 	for (size_t i = 0; i < variables.count; i++)
-		if (own_get(s->own, place->service->name, variables.items[i].key))
-			has_own = true;
-		else if (!theirs || strstr(theirs, variables.items[i].value))
+		if (!own_get(s->own, place->service->name, variables.items[i].key) &&
+		    (!theirs || strstr(theirs, variables.items[i].value)))
 			strv_push_unique(&s->names, xstrdup(variables.items[i].key));
-	return has_own;
+	for (size_t i = 0; place_use(place->uses, i, text, &use); i++)
+		if (own_get(s->own, place->service->name, use.name))
+			return true;
+	return false;
 }
 
 static void add_place(struct sharing *s, const struct place *place)

@@ -11,7 +11,6 @@
 struct applying {
 	const struct own_values *own;
 	struct values *values;
-	bool is_translated;
 	json_t *texts;	 /* the name of a place → its new text */
 	char **services; /* those with such a place */
 	json_t *secrets; /* the name of a secret → the fields that the manifest uses */
@@ -47,8 +46,7 @@ static void refer(struct setting *setting, const char *secret, const char *field
 
 /* --- the new texts */
 
-/* Returns the text with the own variables in it, or NULL if it has none. The translation has
- * already chosen between an empty value and a default. */
+/* Returns the text with the own variables in it, or NULL if it has none. */
 static char *interpolate(const struct applying *a, const struct place *place)
 {
 	_cleanup_(secret_text_freep) char *text =
@@ -61,8 +59,7 @@ static char *interpolate(const struct applying *a, const struct place *place)
 		_cleanup_(secret_text_freep) char *old = NULL;
 
 		found |= value != NULL;
-		if (!value ||
-		    (a->is_translated && !*value && value == own_get(a->own, NULL, use.name)))
+		if (!value)
 			continue;
 		old = text;
 		text = place_replace(place->uses, i, old, value);
@@ -104,7 +101,8 @@ static void find_text(struct applying *a, const struct place *place)
 	_cleanup_(secret_text_freep) char *text = NULL;
 	_cleanup_free_ char *name = NULL;
 
-	if (!is_readable && (!pairs_get(&a->own->sealed, key) || uses_variable(place, key)))
+	if (!own_get(a->own, service, key) ||
+	    (!is_readable && pairs_get(&a->own->sealed, key) && uses_variable(place, key)))
 		text = interpolate(a, place);
 	if (!text && own_get(a->own, service, key)) {
 		json_object_del(json_object_get(a->values->uses, "places"), place->name);
@@ -202,6 +200,21 @@ static int make_secrets(const struct applying *a)
 	return code;
 }
 
+/* Adds the variables that a service takes from the shell, where the source had none. */
+static void add_passed(const struct own_values *own, const struct values *values,
+		       struct service *service)
+{
+	for (size_t i = 0; i < own->sealed.count; i++) {
+		const char *name = own->sealed.items[i].key;
+
+		if (json_object_get(json_object_get(json_object_get(values->uses, "passed"), name),
+				    service->name) &&
+		    !settings_get(&service->env, name))
+			*array_add(service->env.items, service->env.count) =
+				(struct setting){ .key = xstrdup(name), .text = xstrdup("") };
+	}
+}
+
 static void record_fixed(const struct own_values *own, json_t *uses)
 {
 	json_t *applied = json_object();
@@ -214,11 +227,11 @@ static void record_fixed(const struct own_values *own, json_t *uses)
 	json_object_set_new(uses, "own", applied);
 }
 
-int own_apply(const struct own_values *own, struct values *values, bool is_translated)
+int own_apply(const struct own_values *own, struct values *values)
 {
 	_cleanup_(applying_clear) struct applying a = { .own = own,
 							.values = values,
-							.is_translated = is_translated,
+
 							.texts = json_object(),
 							.secrets = json_object() };
 
@@ -233,6 +246,8 @@ int own_apply(const struct own_values *own, struct values *values, bool is_trans
 					      "--env sets it too",
 					      own->sealed.items[i].key);
 	record_fixed(own, values->uses);
+	for (size_t i = 0; i < values->manifest->n_services; i++)
+		add_passed(own, values, &values->manifest->services[i]);
 	find_texts(&a);
 	return make_secrets(&a) ?: own_check_files(own, values);
 }

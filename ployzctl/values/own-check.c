@@ -44,7 +44,11 @@ static int refuse_fixed(const struct own_values *own, const char *name, const ch
 	const char *ns = own->reader->ns;
 	_cleanup_free_ char *hint =
 		own->branched_at
-			? xasprintf("deploy the files of that revision with `--namespace %s`", ns)
+			? xasprintf(
+				  "give it the wanted value with `ployzctl secret set "
+				  "%s/" SECRET_BRANCH_ENV
+				  "`, and deploy the files of that revision with `--namespace %s`",
+				  ns, ns)
 			: xasprintf("create the branch without it, add it to an env file for "
 				    "`ployzctl secret set %s/" SECRET_BRANCH_ENV
 				    "`, and run `ployzctl deploy --namespace %s`; `--env "
@@ -81,6 +85,7 @@ static int check_variable(const struct own_values *own, const struct values *val
 		   *old = value_of(values, name, variable->value);
 	const char *fixed = json_string_value(
 		json_object_get(json_object_get(values->uses, "fixed"), variable->key));
+	_cleanup_free_ char *tested = xasprintf(USES_TESTED "%s", variable->key);
 	const char *applied = json_string_value(
 		json_object_get(json_object_get(values->uses, "own"), variable->key));
 	_cleanup_free_ char *remaining =
@@ -88,7 +93,12 @@ static int check_variable(const struct own_values *own, const struct values *val
 			? find_remaining(own, values, old)
 			: NULL;
 
-	if (fixed && !streq(applied, variable->value))
+	if (!fixed && !*variable->value)
+		fixed = json_string_value(
+			json_object_get(json_object_get(values->uses, "fixed"), tested));
+	/* A rollback may return to an image or a path from an earlier value of the branch itself.
+	 */
+	if (fixed && !streq(applied, variable->value) && !(applied && own->branched_at))
 		return refuse_fixed(own, name, fixed);
 	if (!values->uses && strv_contains(values->manifest->variables, name) &&
 	    (!old || remaining))
@@ -96,7 +106,7 @@ static int check_variable(const struct own_values *own, const struct values *val
 	if (remaining && strlen(old) >= VALUE_DISTINCT_BYTES)
 		terminal_line(stderr,
 			      "warning: the value that variable %s replaces is also written in "
-			      "`%s`, where it stays; give the branch that whole value too",
+			      "`%s`, where it stays; give the branch its own value there too",
 			      name, remaining);
 	return 0;
 }
@@ -107,9 +117,9 @@ int own_check_stored(const struct own_values *own, struct values *values)
 	const struct secret *record = NULL;
 	int code = 0;
 
+	record_read(values);
 	if (!own->readable.count && !own->sealed.count && !own->secrets)
 		return 0;
-	record_read(values);
 	record = reader_secret(values->reader, SECRET_USES);
 	if (record && record->n_versions && failure_is_set(&values->reader->failure))
 		return reader_report(values->reader, SECRET_USES);
@@ -153,6 +163,34 @@ int own_check_files(const struct own_values *own, const struct values *values)
 		    str_starts(setting->secret, SECRET_OF_PROJECT) &&
 		    !strv_contains(own->secrets, setting->secret))
 			code = check_file(own, values, &places.items[i]);
+	}
+	return code;
+}
+
+int own_check_removed(struct secret_reader *reader, const struct lineage *former)
+{
+	const struct own_values own = { .reader = reader, .branched_at = former->at ?: "" };
+	const int code = reader_list(reader);
+
+	for (size_t i = 0; !code && i < reader->stored.count; i++) {
+		const struct secret *secret = reader->stored.items[i];
+		const bool is_env = strcmp(secret->name, SECRET_BRANCH_ENV) == 0;
+		_cleanup_free_ char *hint =
+			xasprintf("create the branch again with `ployzctl branch %s %s`, or give "
+				  "up its value with `ployzctl secret rm %s/%s`",
+				  former->source, reader->ns, reader->ns, secret->name);
+
+		if (own_version(&own, secret) || (is_env && secret->n_versions))
+			return session_refuse(FAILURE_REFUSED, hint,
+					      "cannot deploy namespace %s: it is a removed branch, "
+					      "and would get the files' values in place of its own",
+					      reader->ns);
+		if (is_env)
+			terminal_line(stderr,
+				      "warning: namespace %s does not get the env file of the "
+				      "removed branch with that name; if it needs one, create it "
+				      "with `ployzctl branch %s %s --env-file FILE`",
+				      reader->ns, former->source, reader->ns);
 	}
 	return code;
 }

@@ -139,7 +139,9 @@ static void warn_of_variables(const struct pairs *variables, const struct values
 	for (size_t i = 0; i < variables->count; i++) {
 		const char *key = variables->items[i].key;
 
-		if (!map_get(&used, key) && !strv_contains(values->manifest->variables, key))
+		if (!map_get(&used, key) && !strv_contains(values->manifest->variables, key) &&
+		    !json_object_get(json_object_get(values->uses, "fixed"), key) &&
+		    !json_object_get(json_object_get(values->uses, "passed"), key))
 			terminal_line(stderr,
 				      "warning: nothing in the project uses variable %s of the "
 				      "branch, %s; check its name",

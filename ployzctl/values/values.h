@@ -6,44 +6,11 @@
 #ifndef PLOYZ_PLOYZCTL_VALUES_H
 #define PLOYZ_PLOYZCTL_VALUES_H
 
-#include "ployzctl/access/access.h"
+#include "ployzctl/access/reader.h"
 #include "ployzctl/compose/compose.h"
 
 /* A shorter value is often a part of another one by chance. */
 #define VALUE_DISTINCT_BYTES 8
-
-/* --- reader.c: decrypts the secrets for which secret_is_generated() holds */
-
-struct plaintext {
-	char *text;
-	size_t size;
-	json_t *fields; /* the members of a JSON object, or the variables of an env file; or NULL */
-};
-struct plaintext *plaintext_new(const char *text, size_t size);
-void plaintext_free(void *plaintext);
-
-/* The caller sets the first three members. Nothing is requested before it is needed. */
-struct secret_reader {
-	struct ployzctl *ctl;
-	const char *ns;
-	const char *branch; /* of `ns`, for a key that may only branch it; or NULL */
-	bool is_read;
-	struct secrets stored;
-	char *private_key;
-	struct map opened;	/* `NAME VERSION` → struct plaintext */
-	struct failure failure; /* of a request; no further one is made */
-};
-void reader_clear(struct secret_reader *reader);
-/* Fills `stored`. */
-int reader_list(struct secret_reader *reader);
-/* Both return a borrowed result, or NULL. Version 0 is the last one. */
-const struct secret *reader_secret(struct secret_reader *reader, const char *name);
-const struct plaintext *reader_open(struct secret_reader *reader, const char *name,
-				    int64_t version);
-/* Reports why reader_open() has returned NULL. */
-int reader_report(const struct secret_reader *reader, const char *name);
-/* Whether the failure only means that a read-only key is making a plan. */
-bool reader_only_plans(const struct ployzctl *ctl, const struct failure *failure);
 
 /* --- places.c */
 
@@ -149,14 +116,15 @@ void own_warn_unused(const struct own_values *own, const struct values *values);
 /* Reads the record of a stored manifest, and refuses a variable that cannot take effect in it.
  * Call it before branch_env_apply(). */
 int own_check_stored(const struct own_values *own, struct values *values);
+/* Refuses a deploy to the name of a removed branch whose own values are still stored. */
+int own_check_removed(struct secret_reader *reader, const struct lineage *former);
 /* Refuses a variable that a container would also read from an env file of the source. */
 int own_check_files(const struct own_values *own, const struct values *values);
 
 /* --- own-apply.c */
 
-/* Puts the values into a manifest that has the readable ones in its `env`. With `is_translated`,
- * it was just translated with own_get(). */
-int own_apply(const struct own_values *own, struct values *values, bool is_translated);
+/* Puts the values into a manifest that has the readable ones in its `env`. */
+int own_apply(const struct own_values *own, struct values *values);
 
 /* --- compare.c */
 

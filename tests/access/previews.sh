@@ -109,6 +109,7 @@ lacks sealed
 for name in "$built" "$id" "${built#*:}"; do
 	fails 'a build of namespace billing' borrow "$name"
 	fails 'a build of namespace billing' borrow "$name" 0
+	fails 'a build of namespace billing' key ci plan -f "$work/pr-9.yaml"
 done
 fails 'a build of namespace billing|cannot fetch' borrow "${built#localhost/}"
 must borrow "$(ctl ns manifest pr-1 | sed -n 's/^    image: //p')"

@@ -20,7 +20,7 @@ history_of() { # history_of NS
 has_own() { # has_own NS KEY
 	must ctl exec "$1/web" -- cat /tmp/seen
 	for line in "PAY_KEY=$2" "NESTED=https://$2@pay.test/" "URL=pg://shop:$2@test.db/shop" "CACHE=test.cache:6379" \
-		"--key=a $2" --cache=test.cache "config $2" "$2" own-file; do
+		"--key=a $2" --cache=test.cache "config $2" "$2" own-file SANDBOX=1 MAIL=; do
 		grep -qxF -e "$line" "$work/output" || wrong "$1 lacks the line $line: $(cat "$work/output")"
 	done
 	history_of "$1"
@@ -41,6 +41,9 @@ project shop <<'END'
     env_file: [{path: .env, required: false}]
     environment:
       - URL=pg://shop:${PAY_KEY:?}@${DB_HOST}/${DB_NAME}
+      - SANDBOX
+      - MAIL=${MAIL_HOST:-canary.mail}
+      - MODE=${DB_NAME:+named}
       - CACHE=${CACHE_HOST:-canary.cache}:6379
     configs: [{source: app, target: /app.conf}]
     secrets: [file, variable]
@@ -52,7 +55,7 @@ volumes: {data: {}}
 END
 printf '%s\n' PAY_KEY=canary-key 'NESTED=https://${PAY_KEY}@pay.test/' DB_HOST=canary.db DB_NAME=shop LOG_LEVEL=info >.env
 printf canary-file >key.txt
-printf '%s\r\n' "PAY_KEY='own\$key'" PAY_KYE=typo >"$work/own.env"
+printf '%s\r\n' "PAY_KEY='own\$key'" PAY_KYE=typo SANDBOX=1 MAIL_HOST= >"$work/own.env"
 must ctl deploy
 history_of shop
 prints '^URL=pg://shop:canary-key@canary.db/shop$'
@@ -66,9 +69,9 @@ branch() { # branch NAME OPTION…: works without the project's files.
 set_secret pr-1/compose-secret-file own-file
 set_secret pr-1/file misnamed
 must branch pr-1 --env-file "$work/own.env"
-prints '^shared with shop: DB_NAME, LOG_LEVEL$'
+prints '^shared with shop: DB_NAME, LOG_LEVEL, MODE$'
 prints 'nothing in the project uses variable PAY_KYE'
-prints 'no service of the branch uses secret pr-1/file'
+prints 'no service of the branch uses secret pr-1/file; .*set pr-1/compose-secret-file'
 has_own pr-1 'own$key'
 must ctl ns manifest pr-1
 lacks 'own.key'
@@ -76,7 +79,7 @@ case_result "held: starting a branch with production's values (its own values)"
 
 sed -i s/info/debug/ .env
 PAY_KEY=canary-of-the-shell must key ci deploy --namespace pr-1
-prints '^shared with shop: DB_NAME$'
+prints '^shared with shop: DB_NAME, MODE$'
 has_own pr-1 'own$key'
 must key ci plan --namespace pr-1
 must key reader plan --namespace pr-1
@@ -89,9 +92,9 @@ prints LOG_LEVEL=debug
 cp -r . "$work/checkout"
 cd "$work/checkout" || bail 'cannot enter the checkout'
 sed -i '/canary/d; s/debug/warn/' .env
+rm key.txt
 must key ci deploy --namespace pr-1
-history_of pr-1
-lacks canary
+has_own pr-1 'own$key'
 [ "$(grep -c '^URL=pg://shop:own.key@test.db/shop$' "$work/output")" = 5 ] || wrong "not five starts: $(cat "$work/output")"
 cd "$work/shop" || bail 'cannot return'
 case_result "held: a deploy, a restart, a rollback and a fresh checkout with production's values (the branch's own values)"
@@ -107,6 +110,9 @@ has_own pr-2 second
 case_result 'a later value outlasts a rollback, and a branch of the branch has all values'
 
 fails 'variable TAG: the project also uses it in .web image' branch pr-3 --env TAG=2
+fails 'variable DB_NAME: the project also uses it in .web env MODE' branch pr-3 --env DB_NAME=
+echo DB_HOST=other >"$work/bad.env"
+fails 'sets it too' ctl secret set pr-1/ployz-branch-env -f "$work/bad.env"
 echo 'URL=pg://${OTHER}' >"$work/bad.env"
 fails 'bad.env:1:1: the line needs a variable' branch pr-3 --env-file "$work/bad.env"
 fails 'the line needs a variable' ctl secret set pr-1/ployz-branch-env -f "$work/bad.env"
@@ -122,6 +128,7 @@ lacks pr-
 case_result 'refused: a value that would not take effect everywhere (ployzctl checks each use)'
 
 must key ci branch shop pr-4 --volumes fresh
+prints "^shared with shop: .*PAY_KEY"
 must ctl deploy
 prints '~ env.LOG_LEVEL: '
 must key ci deploy --namespace pr-4
@@ -154,6 +161,12 @@ set_secret copy/compose-file-env PASSWORD=own
 must ctl branch site copy --env PASSWORD=own
 must ctl exec copy/web -- sh -c 'cat /app/.env; env'
 lacks =old
+set_secret copy/compose-env-web '{"HOST":"own","URL":"whole"}'
+must ctl deploy --namespace copy
+must ctl exec copy/web -- env
+prints '^URL=whole$'
+must ctl ns rm copy --yes
+fails 'it is a removed branch' ctl deploy --namespace copy
 must ctl ns rm copy --volumes --yes
 case_result "refused: a branch that reads production's value from a mounted env file (ployzctl reads that file)"
 

@@ -1,6 +1,7 @@
 /* Decrypts the secrets of a project. An operator usually has no key for them, so agentd seals each
  * to a key that exists only in this process. */
-#include "ployzctl/values/values.h"
+#include "ployzctl/access/reader.h"
+#include "ployzctl/compose/compose.h"
 
 static json_t *fields_of(const char *text, size_t size)
 {
