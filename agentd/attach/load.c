@@ -8,6 +8,7 @@
 #include <zstd.h>
 
 #include "agentd/image/bases.h"
+#include "agentd/image/intake.h"
 
 /* The file, the engine's copy of it and the image are on the disk at the same time. */
 #define UPLOAD_COPIES 3
@@ -311,12 +312,15 @@ void load_serve_build(struct bus_call *call, void *request, void *userdata)
 		ZSTD_DCtx_setParameter(load->zstd, ZSTD_d_windowLogMax, PACKING_WINDOW_LOG);
 	}
 	/* Podman 4 loads the archive of containerd's store as it is, but cannot export the image.
-	 */
+	 * That store gets gzip as it is, because a pulled image with that layer needs the same
+	 * file. */
 	if (upload->ns)
-		load->intake = intake_new(load->file, MIN2(spool_room(load->file) / UPLOAD_COPIES,
-							   (uint64_t)INTAKE_MAX_BYTES));
+		load->intake = intake_new(
+			load->file,
+			MIN2(spool_room(load->file) / UPLOAD_COPIES, (uint64_t)INTAKE_MAX_BYTES),
+			agentd->engine->containerd);
 	else if (load->base || (load->zstd && agentd->engine->podman))
-		load->intake = intake_new(load->file, UINT64_MAX);
+		load->intake = intake_new(load->file, UINT64_MAX, agentd->engine->containerd);
 	client_invite(client, false);
 }
 

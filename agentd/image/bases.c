@@ -144,6 +144,11 @@ const struct base *bases_best(const struct bases *bases, char *const *layers)
 	return best;
 }
 
+void bases_exclude(struct bases *bases, const struct base *base)
+{
+	strv_free(steal(bases->items[base - bases->items].layers));
+}
+
 void bases_free(struct bases *bases)
 {
 	if (!bases)

@@ -24,6 +24,8 @@ struct bases *bases_new(struct agentd *agentd, const struct bases_filter *filter
 /* Returns the newest of the images that share the most layers (borrowed), or NULL if none shares
  * any. `bases` may be NULL. */
 const struct base *bases_best(const struct bases *bases, char *const *layers);
+/* Leaves a result of bases_best() out of its later results. */
+void bases_exclude(struct bases *bases, const struct base *base);
 void bases_free(struct bases *bases);
 /* Whether the engine loads an archive without the layers that it has. */
 bool bases_are_implied(const struct engine *engine);

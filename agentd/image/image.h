@@ -162,33 +162,10 @@ char **layers_read(const char *id, const char *config, size_t size, const char *
 size_t layers_common(char *const *a, char *const *b);
 /* Whether `digest` is `sha256:` followed by 64 hex digits. */
 bool layers_digest_valid(const char *digest);
-/* Returns the digests of the files that the manifest.json of an OCI archive lists: the
- * configuration, then the layers. Returns NULL if it is invalid. The caller owns the list. */
-char **layers_listed(const char *manifest, size_t size);
 /* Returns the manifest.json for an archive of this image; owned by the caller. */
 char *layers_manifest(const char *id, char *const *layers);
 /* Parses a `<digest> <offset>` request line of an image transfer. Returns 0 or -EINVAL. */
 int layers_request_parse(const char *line, char **ret_digest, int64_t *ret_offset);
-
-/* --- intake.c: verifies and rewrites an image archive that lacks layers, or may not set names */
-#define INTAKE_MAX_BYTES (TAR_SIZE_MAX - 1) /* for a namespace's key, without compression */
-struct intake;
-/* The new archive goes to `file`, which stays the caller's. */
-struct intake *intake_new(int file, uint64_t max_bytes);
-/* Returns how many of the bytes it has taken. That may be less than `size`, to bound its work. */
-size_t intake_feed(struct intake *intake, const void *data, size_t size);
-/* Returns whether the archive has ended, and describes an image whose id begins with `digits`.
- * Another archive with further layers may be fed afterwards. */
-bool intake_identify(struct intake *intake, const char *digits);
-/* Returns the layers of the identified image (borrowed). */
-char *const *intake_layers(const struct intake *intake);
-/* Ends the new archive, if it has all layers but the lowest `implied`. Returns the digest of the
- * configuration (borrowed), or NULL. */
-const char *intake_finish(struct intake *intake, size_t implied);
-/* Returns why the archive is refused (borrowed), or NULL. */
-const char *intake_error(const struct intake *intake);
-uint64_t intake_size(const struct intake *intake);
-void intake_free(struct intake *intake);
 
 /* --- image-source.c: images that other machines copy from this one */
 struct exports;

@@ -53,32 +53,6 @@ size_t layers_common(char *const *a, char *const *b)
 	return n;
 }
 
-static bool add_file(char ***digests, const json_t *path)
-{
-	const char *name = json_is_string(path) ? strrchr(json_string_value(path), '/') : NULL;
-	_cleanup_free_ char *digest = name ? xasprintf("sha256:%s", name + 1) : NULL;
-
-	if (!digest || !layers_digest_valid(digest))
-		return false;
-	strv_push(digests, steal(digest));
-	return true;
-}
-
-char **layers_listed(const char *manifest, size_t size)
-{
-	_cleanup_json_ json_t *json = json_bounded(manifest, size, 0, NULL);
-	const json_t *image = json_array_get(json, 0), *layers = json_object_get(image, "Layers");
-	_cleanup_(strv_freep) char **digests = NULL;
-
-	if (json_array_size(layers) > COPY_LAYERS_MAX ||
-	    !add_file(&digests, json_object_get(image, "Config")))
-		return NULL;
-	for (size_t i = 0; i < json_array_size(layers); i++)
-		if (!add_file(&digests, json_array_get(layers, i)))
-			return NULL;
-	return steal(digests);
-}
-
 char *layers_manifest(const char *id, char *const *layers)
 {
 	json_t *names = json_array();

@@ -9,7 +9,6 @@
 #define LEVEL 6
 #define READ_BYTES ((size_t)128 << 10)
 #define LISTING_MAX_BYTES ((uint64_t)1 << 20)
-#define ZSTD_MAGIC "\x28\xb5\x2f\xfd"
 
 struct member_range {
 	uint64_t start, end; /* with its headers and its padding */
@@ -73,15 +72,6 @@ static struct member_range *layer_member(const struct image_pack *pack, const js
 	return name ? map_get(&pack->members, name) : NULL;
 }
 
-/* agentd cannot verify a layer that containerd keeps compressed with zstd. */
-static bool is_verifiable(const struct image_pack *pack, const struct member_range *range)
-{
-	char magic[sizeof(ZSTD_MAGIC)] = "";
-
-	return pread(pack->file, magic, strlen(ZSTD_MAGIC), (off_t)range->content) > 0 &&
-	       !streq(magic, ZSTD_MAGIC);
-}
-
 static void omit_layers(struct image_pack *pack, char *const *layers, size_t count)
 {
 	_cleanup_json_ json_t *manifest = list_members(pack) ? read_manifest(pack) : NULL;
@@ -90,12 +80,9 @@ static void omit_layers(struct image_pack *pack, char *const *layers, size_t cou
 
 	if (json_array_size(manifest) != 1 || json_array_size(names) != all || count > all)
 		return;
-	for (size_t i = 0; i < all; i++) {
-		const struct member_range *range = layer_member(pack, names, i);
-
-		if (!range || (i >= count && !is_verifiable(pack, range)))
+	for (size_t i = 0; i < all; i++)
+		if (!layer_member(pack, names, i))
 			return;
-	}
 	for (size_t i = 0; i < count; i++) {
 		struct member_range *range = layer_member(pack, names, i);
 

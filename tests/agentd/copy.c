@@ -671,9 +671,6 @@ int main(void)
 	strangers();
 	exports_free(source.agentd.exports);
 	tickets_free(source.agentd.tickets);
-	strcat(source.state, "/exports");
-	directory_remove(source.state);
-	*strrchr(source.state, '/') = '\0';
 	directory_remove(source.state);
 	directory_remove(target.state);
 	return tap_done();

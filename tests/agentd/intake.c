@@ -1,8 +1,9 @@
 /* Tests which image archives of a limited key are accepted, and what the engine gets of them. */
 #include <sys/mman.h>
 #include <zlib.h>
+#include <zstd.h>
 
-#include "agentd/image/image.h"
+#include "agentd/image/intake.h"
 #include "tests/tap.h"
 
 #define LAYER_BYTES 3000000
@@ -11,6 +12,10 @@
 enum change {
 	NONE,
 	GZIP,
+	GZIP_CUT,
+	ZSTD,
+	ZSTD_CUT,
+	ZSTD_BOMB,
 	INDEX,
 	OTHER_INDEX,
 	OTHER_TAG,
@@ -30,6 +35,10 @@ static const struct row {
 } rows[] = {
 	{ "a plain archive", NONE, NULL },
 	{ "a compressed layer", GZIP, NULL },
+	{ "gzip without its end", GZIP_CUT, "incomplete" },
+	{ "zstd in several frames", ZSTD, NULL },
+	{ "zstd without its end", ZSTD_CUT, "incomplete" },
+	{ "zstd that expands beyond the limit", ZSTD_BOMB, "larger than" },
 	{ "the id of an index", INDEX, NULL },
 	{ "the id of another image's index", OTHER_INDEX, "not the beginning of its id" },
 	{ "another tag", OTHER_TAG, "not the beginning of its id" },
@@ -71,14 +80,25 @@ static void add_layer(struct strbuf *archive, enum change change)
 			  .next_out = packed,
 			  .avail_out = sizeof(packed) };
 
-	if (change != GZIP && change != BOMB && change != DAMAGED) {
+	if (change == ZSTD || change == ZSTD_CUT || change == ZSTD_BOMB) {
+		static const char skippable[] = { 0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0 };
+		size_t size = sizeof(skippable);
+
+		memcpy(packed, skippable, size);
+		for (int i = 0; i < 2; i++)
+			size += ZSTD_compress(packed + size, sizeof(packed) - size, zeros,
+					      LAYER_BYTES / 2, 1);
+		add_file(archive, "layer.tar", packed, size - (change == ZSTD_CUT));
+		return;
+	}
+	if (change != GZIP && change != GZIP_CUT && change != BOMB && change != DAMAGED) {
 		add_file(archive, "layer.tar", zeros, LAYER_BYTES - (change == OTHER_LAYER));
 		return;
 	}
 	deflateInit2(&gzip, Z_BEST_SPEED, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY);
 	deflate(&gzip, Z_FINISH);
 	packed[gzip.total_out - 1] += change == DAMAGED;
-	add_file(archive, "layer.tar", packed, gzip.total_out);
+	add_file(archive, "layer.tar", packed, gzip.total_out - (change == GZIP_CUT));
 	deflateEnd(&gzip);
 }
 
@@ -108,7 +128,7 @@ static char *make_archive(struct strbuf *archive, enum change change)
 	return change == OTHER_TAG ? steal(layer) : steal(config);
 }
 
-static void check_result(int file, bool has_layer)
+static void check_result(int file, bool has_plain_layer)
 {
 	_cleanup_(tar_scan_clear) struct tar_scan scan = { 0 };
 	_cleanup_(strbuf_clear) struct strbuf named = STRBUF_INIT;
@@ -121,24 +141,28 @@ static void check_result(int file, bool has_layer)
 		if (scan.member.name[strspn(scan.member.name, "0123456789abcdef")])
 			strbuf_printf(&named, "%s %s", scan.member.name, bytes + scan.member.end);
 	ok(named.text && str_starts(named.text, "manifest.json ") &&
-		   !strstr(named.text, "postgres") && (size > LAYER_BYTES) == has_layer,
+		   !strstr(named.text, "postgres") && (size > LAYER_BYTES) == has_plain_layer,
 	   "the engine gets the layers that it lacks, and no name");
 }
 
+/* A small archive arrives byte by byte. */
 static void feed(struct intake *intake, const struct strbuf *archive)
 {
 	for (size_t at = 0; at < archive->size && !intake_error(intake);)
 		at += intake_feed(intake, archive->text + at,
-				  MIN2(archive->size - at, (size_t)70001));
+				  MIN2(archive->size - at,
+				       (size_t)(archive->size < LAYER_BYTES ? 1 : 70001)));
 }
 
-static void test_row(const struct row *row)
+static void test_row(const struct row *row, bool keeps_gzip)
 {
 	_cleanup_(strbuf_clear) struct strbuf archive = STRBUF_INIT;
 	_cleanup_free_ char *id = make_archive(&archive, row->change);
 	_cleanup_close_ int file = memfd_create("archive", MFD_CLOEXEC);
-	struct intake *intake =
-		intake_new(file, row->change == BOMB ? LAYER_BYTES / 2 : ROOM_BYTES);
+	struct intake *intake = intake_new(
+		file,
+		row->change == BOMB || row->change == ZSTD_BOMB ? LAYER_BYTES / 2 : ROOM_BYTES,
+		keeps_gzip);
 	const char *config = NULL;
 
 	id[IMAGE_BUILT_DIGITS] = '\0';
@@ -153,15 +177,19 @@ static void test_row(const struct row *row)
 	if (row->error) {
 		ok(!config && strstr(intake_error(intake), row->error), "%s", row->name);
 	} else {
+		const bool kept = keeps_gzip && (row->change == GZIP || row->change == EXPORTED);
+
 		is(intake_error(intake), NULL, row->name);
-		check_result(file, row->change != IMPLIED);
+		check_result(file, row->change != IMPLIED && !kept);
 	}
 	intake_free(intake);
 }
 
 int main(void)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		test_row(&rows[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		test_row(&rows[i], false);
+		test_row(&rows[i], true);
+	}
 	return tap_done();
 }

@@ -2,6 +2,7 @@
  * errors. Only the test advances the clock. */
 #include "tests/lib/surroundings.h"
 
+#include <openssl/sha.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/statvfs.h>
@@ -589,7 +590,6 @@ static void is_export_failed(const char *image, const char *reason, const char *
 	ask_offer(image);
 	is_int(offered.state, OFFERED_FAILED, name);
 	has_part(offered.reason, reason, "  with the reason");
-	ok(access(export_path(), F_OK) < 0, "  its files are removed");
 	world_end();
 }
 
@@ -607,22 +607,13 @@ static void failed_exports(void)
 	export_begin(id);
 	memset(data, 'x', TAR_BLOCK);
 	fake_piece(awaited("/get"), 200, data, TAR_BLOCK);
-	is_export_failed(id, "damaged", "a damaged archive");
+	is_export_failed(id, "not a tar archive", "a damaged archive");
 	export_begin(id);
 	answer_held("/get", -EPERM, NULL);
 	is_export_failed(id, "it broke off", "a broken connection");
 	export_begin(id);
 	answer_held("/get", 300, NULL);
 	is_export_failed(id, "300", "an unexpected status");
-	export_begin(id);
-	directory_remove(export_path());
-	export_file(BASE);
-	is_export_failed(id, strerror(ENOENT), "a file that cannot be created");
-	engine.hold = "/get";
-	world_begin();
-	state_replace("exports", "");
-	ask_offer(id);
-	is_export_failed(id, strerror(ENOTDIR), "a directory that cannot be created");
 
 	export_begin(id);
 	tar_header("large", 4 * sizeof(data), (unsigned char *)data);
@@ -630,9 +621,9 @@ static void failed_exports(void)
 	disk_free = COPY_DISK_BYTES;
 	fake_piece(awaited("/get"), 200, data, sizeof(data));
 	disk_free--;
-	fake_piece(awaited("/get"), 200, data, sizeof(data) - 1);
+	fake_piece(awaited("/get"), 200, data, sizeof(data) / 2);
 	ok(!awaited("/get")->over, "the free space is checked after each 16 MiB");
-	fake_piece(awaited("/get"), 200, data, 1);
+	fake_piece(awaited("/get"), 200, data, sizeof(data));
 	is_export_failed(id, strerror(ENOSPC), "an export does not fill the disk");
 	disk_free = 1ull << 40;
 }
@@ -705,7 +696,7 @@ static void requests(void)
 
 static void source_timeouts(void)
 {
-	int fd;
+	int fd, files;
 
 	export_image();
 	fd = connect_source();
@@ -737,10 +728,11 @@ static void source_timeouts(void)
 	is_received(fd, "an idle connection is closed", "<closed>");
 	close(fd);
 	ask_offer(id);
+	files = files_open();
 	pass(COPY_KEEP_USEC);
-	ok(access(export_path(), F_OK) == 0, "an unused export is kept for a minute");
+	ok(files_open() > files - 2, "an unused export is kept for a minute");
 	pass(5 * SECOND);
-	ok(access(export_path(), F_OK) < 0, "and then removed");
+	is_int(files_open(), files - 2, "and then removed");
 	is_int(connect_source(), -1, "with the listener");
 	world_end();
 }
@@ -779,8 +771,19 @@ static void listen_on_loopback(void)
 	listener_address = address_format(&address);
 }
 
+/* OpenSSL keeps the tables that it allocates at its first use. */
+static void prepare_openssl(void)
+{
+	const long blocks = blocks_live;
+	unsigned char hash[SHA256_DIGEST_LENGTH];
+
+	SHA256((const unsigned char *)"", 0, hash);
+	blocks_at_start += blocks_live - blocks;
+}
+
 int main(void)
 {
+	prepare_openssl();
 	crypto_prepare();
 	signal(SIGPIPE, SIG_IGN);
 	HOLDS(sd_event_new(&socket_loop) >= 0);

@@ -48,17 +48,26 @@ image_layer() {
 	tar -C "$root" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -cf "$1" .
 }
 
+# registry_layer NAME FILE: uploads the tar, compressed with gzip or $registry_packer, and prints its descriptor.
+registry_layer() {
+	"${registry_packer:-gzip}" -1nc "$2" >"$2.packed" && registry_blob "$1" "$2.packed" &&
+		echo "{$(descriptor "layer.v1.tar+${registry_packer:-gzip}" "$2.packed")}"
+}
+
 # registry_variant NAME TEXT ARCHITECTURE: uploads one image, and prints its entry for an index. $registry_env may have
-# its variables as JSON strings.
+# its variables as JSON strings, and $registry_base the tar of a lower layer.
 registry_variant() {
-	local at="$work/variant"
+	local at="$work/variant" layer ids='' layers=''
 	image_layer "$at.tar" "$2 $3"
-	gzip -1nc "$at.tar" >"$at.gz"
+	for layer in ${registry_base:+"$registry_base"} "$at.tar"; do
+		ids=$ids,\"$(digest_of "$layer")\"
+		layers=$layers,$(registry_layer "$1" "$layer") || return
+	done
 	printf '{"architecture":"%s","os":"linux","created":"%s","config":{"Env":[%s]},%s}' "$3" \
-		"$(date -u +%FT%T.%NZ)" "${registry_env:-\"PATH=/bin\"}" "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"$(digest_of "$at.tar")\"]}" >"$at.config"
-	printf '{"schemaVersion":2,"mediaType":"%s","config":{%s},"layers":[{%s}]}' "$OCI.manifest.v1+json" \
-		"$(descriptor config.v1+json "$at.config")" "$(descriptor layer.v1.tar+gzip "$at.gz")" >"$at.manifest"
-	registry_blob "$1" "$at.gz" && registry_blob "$1" "$at.config" &&
+		"$(date -u +%FT%T.%NZ)" "${registry_env:-\"PATH=/bin\"}" "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[${ids#,}]}" >"$at.config"
+	printf '{"schemaVersion":2,"mediaType":"%s","config":{%s},"layers":[%s]}' "$OCI.manifest.v1+json" \
+		"$(descriptor config.v1+json "$at.config")" "${layers#,}" >"$at.manifest"
+	registry_blob "$1" "$at.config" &&
 		registry_manifest "$1" "$(digest_of "$at.manifest")" manifest.v1+json "$at.manifest" &&
 		printf '{%s,"platform":{"architecture":"%s","os":"linux"}}' "$(descriptor manifest.v1+json "$at.manifest")" "$3"
 }

@@ -21,7 +21,7 @@ static const struct row {
 	{ "a changed configuration", "1 2 3", "a b c", 3, 3, "zm" },
 	{ "a layer that is needed again", "1 2 1", "a b c", 2, 2, "aczm" },
 	{ "a repeated lower layer", "1 1 2", "a a c", 2, 2, "bczm" },
-	{ "a new layer in zstd", "1 2", "a z", 1, 0, "abczm" },
+	{ "a new layer in zstd", "1 2", "a z", 1, 1, "bczm" },
 	{ "a lower layer in zstd", "1 2", "z a", 1, 1, "abcm" },
 	{ "the archive of another image", "1 2 3", "a b", 1, 0, "abczm" },
 	{ "a missing member", "1 2", "a x", 1, 0, "abczm" },
