@@ -35,6 +35,8 @@ static const struct codec_field kept_log_fields[] = {
 	FIELD(struct kept_log, loss, CODEC_ENUM, .names = loss_names),
 	FIELD(struct kept_log, lost_from_usec, CODEC_INT),
 	FIELD(struct kept_log, lost_until_usec, CODEC_INT),
+	FIELD(struct kept_log, torn_from_usec, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct kept_log, torn_until_usec, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema kept_log_schema = SCHEMA(kept_log);

@@ -50,7 +50,9 @@ struct kept_log {
 	size_t n_segments;
 	int loss; /* enum loss: why the lines between the next two times are missing */
 	int64_t lost_from_usec, lost_until_usec;
-	bool unsaved; /* this description differs from its file */
+	int64_t torn_from_usec,
+		torn_until_usec; /* around the lines that Docker cannot read, or 0 */
+	bool unsaved;		 /* this description differs from its file */
 };
 DEFINE_MODEL(kept_log);
 
@@ -177,6 +179,49 @@ void log_source_ask(struct engine *engine, const char *container, const struct l
 		    http_body_fn on_body, http_done_fn done, void *userdata,
 		    struct engine_request **ret);
 #define LOG_RANGE_ALL ((struct log_range){ .tail = -1, .until_usec = INT64_MAX })
+
+/* --- log-seek.c (pure) */
+/* The state of the current request. */
+enum seek_state {
+	SEEK_OFF,    /* it is the only one */
+	SEEK_READ,   /* it is the first one */
+	SEEK_PROBE,  /* a probe without a line; it may have begun at a damaged one */
+	SEEK_EARLY,  /* a probe that has begun before the missed lines */
+	SEEK_LATE,   /* a probe that has begun among them, or later */
+	SEEK_RESUME, /* it delivers missed lines */
+	SEEK_IDLE,   /* there is none */
+};
+/* The search for missed lines between two times. */
+struct log_search {
+	int64_t after_usec, before_usec;
+	int64_t tail; /* the largest one that is known to begin after `after_usec` */
+	int64_t step;
+	int probes;
+	int repeats;	     /* probes that have begun with the line at `before_usec` */
+	bool halved;	     /* by the last probe */
+	bool found, resumed; /* a missed line was seen; one was delivered */
+	bool blocked;	     /* a larger `tail` does not reach them */
+};
+struct log_seek {
+	struct log_range request; /* for the engine */
+	bool enough;		  /* the caller ends the request */
+	bool polls; /* Docker cannot follow this log; the caller repeats log_seek_next() */
+	enum seek_state state;
+	struct log_range wanted;
+	int64_t asked_usec, last_usec;
+	uint64_t stamps;
+	bool has_lines;
+	struct log_search pause; /* the longest one in the first answer */
+	struct log_search search;
+	bool at_end; /* `search` is for the time after the last line, and not for the pause */
+};
+void log_seek_begin(struct log_seek *seek, const struct log_range *range, bool podman,
+		    int64_t now_usec);
+/* Returns whether a line of the answer belongs to the output. Records damage in `log`. */
+bool log_seek_take(struct log_seek *seek, const struct lines *lines, const char *text, size_t size,
+		   struct kept_log *log);
+/* Ends an answer. Returns whether `request` is to be sent, and read with a new struct lines. */
+bool log_seek_next(struct log_seek *seek, int64_t now_usec);
 
 /* --- log-merge.c */
 struct log_merge;

@@ -22,6 +22,7 @@ struct part {
 	bool checked;
 	bool enough;	     /* `tail` does not reach its beginning */
 	int64_t lines;	     /* those counted; later, those still expected */
+	int64_t torn_usec;   /* the end of the damage that was reported */
 	uint64_t ended_usec; /* boot-time clock */
 };
 
@@ -340,8 +341,27 @@ static void add_gaps(struct log_merge *merge)
 		strv_push(&merge->page->gaps, kept_log_loss(i->value, machine_of(merge)));
 }
 
+static void add_damage(struct log_merge *merge, struct part *part)
+{
+	const struct kept_log *log = part->log;
+	_cleanup_free_ char *from = NULL, *until = NULL;
+
+	if (log->torn_until_usec <= MAX2(part->torn_usec, merge->range.since_usec) ||
+	    log->torn_from_usec >= merge->range.until_usec || (part->enough && !part->existed))
+		return;
+	part->torn_usec = log->torn_until_usec;
+	from = log->torn_from_usec ? time_format((uint64_t)log->torn_from_usec) : NULL;
+	until = time_format((uint64_t)log->torn_until_usec);
+	strv_push(&merge->page->gaps,
+		  xasprintf("some lines of %s/%s on machine %s between %s and %s cannot be read: "
+			    "the engine's log is damaged, as after a full disk or a power failure",
+			    log->ns, log->service, machine_of(merge), from ?: "its start", until));
+}
+
 static void end_backlog(struct log_merge *merge)
 {
+	for (size_t i = 0; i < merge->n_parts; i++)
+		add_damage(merge, merge->parts[i]);
 	add_gaps(merge);
 	merge->phase = MERGE_CAUGHT_UP;
 	for (size_t i = 0; merge->range.follow && i < merge->n_parts; i++)
@@ -400,6 +420,8 @@ static enum log_step merge_lines(struct log_merge *merge)
 	if (open_next(merge, first))
 		return LOG_STEP_MORE;
 	if (first) {
+		if (merge->phase == MERGE_CAUGHT_UP)
+			add_damage(merge, first);
 		add_line(merge, first->log, log_source_peek(first->source));
 		log_source_pop(first->source);
 		first->lines--;

@@ -8,6 +8,7 @@
 
 #define STEP_BYTES (16U << 10)
 #define INPUT_BYTES (64U << 10)
+#define POLL_USEC 1000000ULL /* for a log that Docker cannot follow */
 #define SECOND_USEC 1000000LL
 
 struct log_source {
@@ -22,8 +23,10 @@ struct log_source {
 	void *userdata;
 
 	struct engine_request *request;
+	struct log_seek seek;
+	struct timer *poll;
 	struct strbuf input;
-	bool paused;
+	bool paused, failed;
 	struct timer *idle; /* sends an incomplete line if following, and otherwise gives up */
 	int64_t ended_usec;
 
@@ -38,7 +41,7 @@ static int64_t latest(int64_t usec)
 	return usec % SECOND_USEC ? usec : usec + SECOND_USEC - 1;
 }
 
-/* The engine applies the times itself, and more precisely. */
+/* The engine or `seek` applies the times to a live log, and more precisely. */
 static bool is_in_time(const struct log_source *source, int64_t usec)
 {
 	return source->log->kind == KEPT_LIVE ||
@@ -52,6 +55,8 @@ static void on_line(const char *stream, const char *text, size_t size, bool cut,
 	struct log_line *line = NULL;
 
 	timer_disarm(source->idle);
+	if (!log_seek_take(&source->seek, &source->lines, text, size, source->log))
+		return;
 	source->last_usec = MAX2(source->last_usec, usec);
 	if (source->before_tail > 0) {
 		source->before_tail--;
@@ -171,11 +176,19 @@ static void on_end(const struct http_answer *answer, void *userdata)
 	struct log_source *source = userdata;
 	const struct kept_log *saved = map_get(&source->agentd->kept->logs, source->log->container);
 	const bool removed = answer->status == 404 || answer->status == 409;
+	const bool probe = source->seek.state > SEEK_READ;
 
 	source->request = NULL;
 	source->ended_usec = (int64_t)time_now_usec();
 	timer_disarm(source->idle);
-	if (removed && saved && saved->kind != KEPT_LIVE) {
+	if (answer->error < 0 || answer->status >= 300)
+		source->failed = true;
+	if (probe && source->failed &&
+	    (source->range.follow || (removed && !source->seek.search.found))) {
+		log_debug("cannot search the log of %s for damage", source->log->instance);
+	} else if (removed && saved && saved->kind != KEPT_LIVE) {
+		source->seek.state = SEEK_OFF;
+		source->range.since_usec = log_source_next_usec(source);
 		codec_clear(&kept_log_schema, source->log);
 		codec_copy_into(&kept_log_schema, source->log, saved);
 		begin_files(source);
@@ -204,14 +217,39 @@ static void on_idle(void *userdata)
 	source->wake(source->userdata);
 }
 
+static void ask_next(void *userdata)
+{
+	struct log_source *source = userdata;
+
+	if (log_seek_next(&source->seek, (int64_t)time_now_usec())) {
+		reset_lines(source, time_now_usec());
+		log_source_ask(source->agentd->engine, source->log->container,
+			       &source->seek.request, on_data, on_end, source, &source->request);
+	} else if (source->seek.polls) {
+		timer_arm(source->poll, POLL_USEC);
+	}
+}
+
+static enum log_step end_answer(struct log_source *source)
+{
+	lines_flush(&source->lines);
+	if (log_source_peek(source))
+		return LOG_STEP_MORE;
+	if (source->failed || source->error)
+		return LOG_STEP_END;
+	if (source->seek.state != SEEK_IDLE)
+		ask_next(source);
+	if (source->request)
+		return LOG_STEP_MORE;
+	return source->seek.polls ? LOG_STEP_WAIT : LOG_STEP_END;
+}
+
 static enum log_step step_engine(struct log_source *source)
 {
 	const size_t size = MIN2(source->input.size, (size_t)STEP_BYTES);
 
-	if (!size && !source->request) {
-		lines_flush(&source->lines);
-		return log_source_peek(source) ? LOG_STEP_MORE : LOG_STEP_END;
-	}
+	if (!size && !source->request)
+		return end_answer(source);
 	if (!size) {
 		if (!source->range.follow)
 			timer_arm_within(source->idle, ENGINE_USEC);
@@ -219,6 +257,11 @@ static enum log_step step_engine(struct log_source *source)
 	}
 	lines_feed(&source->lines, source->input.text, size);
 	strbuf_consume(&source->input, size);
+	if (source->seek.enough) {
+		engine_cancel(steal(source->request));
+		strbuf_clear(&source->input);
+		source->ended_usec = (int64_t)time_now_usec();
+	}
 	if (source->range.follow)
 		timer_arm_within(source->idle, LINE_HOLD_USEC);
 	if (source->paused && source->request) {
@@ -243,12 +286,16 @@ struct log_source *log_source_new(struct agentd *agentd, struct kept_log *log,
 				       .file = -1 };
 	STAILQ_INIT(&source->queue);
 	source->idle = timer_new(agentd->daemon->loop, on_idle, source);
+	source->poll = timer_new(agentd->daemon->loop, ask_next, source);
+	if (log->kind == KEPT_LIVE)
+		log_seek_begin(&source->seek, range, agentd->engine->podman,
+			       (int64_t)time_now_usec());
 	reset_lines(source, time_now_usec());
 	if (log->kind == KEPT_LIVE && agentd->engine->tried && !agentd->engine->up)
 		source->error = xstrdup("the container engine does not answer");
 	else if (log->kind == KEPT_LIVE)
-		log_source_ask(agentd->engine, log->container, range, on_data, on_end, source,
-			       &source->request);
+		log_source_ask(agentd->engine, log->container, &source->seek.request, on_data,
+			       on_end, source, &source->request);
 	else
 		begin_files(source);
 	return source;
@@ -262,6 +309,7 @@ void log_source_free(struct log_source *source)
 		log_source_pop(source);
 	engine_cancel(source->request);
 	timer_free(source->idle);
+	timer_free(source->poll);
 	closep(&source->file);
 	lines_clear(&source->lines);
 	strbuf_clear(&source->input);

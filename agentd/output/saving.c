@@ -19,6 +19,8 @@ struct saving {
 	bool hurried;
 	enum loss shortened; /* why the first attempt has failed */
 	struct log_range range;
+	struct log_seek seek;
+	uint64_t records; /* in the first answer */
 	struct engine_request *request;
 	struct timer *limit;
 	struct deferred *skip; /* for a namespace that was removed */
@@ -31,6 +33,7 @@ struct saving {
 };
 
 static void attempt(struct saving *saving, uint64_t usec);
+static void ask(struct saving *saving);
 
 static int open_segment(struct saving *saving)
 {
@@ -68,6 +71,8 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	_cleanup_(strbuf_clear) struct strbuf frame = STRBUF_INIT;
 	struct kept_segment *segment = NULL;
 
+	if (!log_seek_take(&saving->seek, &saving->lines, line, size, saving->log))
+		return;
 	rotation_count(&saving->start, usec, line, size);
 	if (!saving->error && !saving->file)
 		saving->error = open_segment(saving);
@@ -135,7 +140,8 @@ static void judge_beginning(struct saving *saving)
 
 	if (log->loss == LOSS_EVICTED)
 		return;
-	if (saving->shortened && saving->lines.stamps >= (uint64_t)saving->range.tail)
+	if (saving->shortened &&
+	    (log->torn_until_usec || saving->records >= (uint64_t)saving->range.tail))
 		kept_log_lose(log, saving->shortened, saving->start.first_usec);
 	else
 		rotation_judge(log, &saving->start, saving->agentd->engine->podman);
@@ -146,24 +152,34 @@ static enum http_flow on_body(_unused_ int status, const char *data, size_t size
 	struct saving *saving = userdata;
 
 	lines_feed(&saving->lines, data, size);
-	return saving->error ? HTTP_END : HTTP_GO_ON;
+	return saving->error || saving->seek.enough ? HTTP_END : HTTP_GO_ON;
 }
 
 static void on_end(const struct http_answer *answer, void *userdata)
 {
 	struct saving *saving = userdata;
+	const bool first = saving->seek.state <= SEEK_READ;
+	const bool removed = answer->status == 404 || answer->status == 409;
+	const bool broken = answer->error < 0 && !saving->seek.enough;
 
 	saving->request = NULL;
 	lines_flush(&saving->lines);
+	if (first)
+		saving->records = saving->lines.stamps;
+	if (!saving->error && !broken && answer->status < 300 &&
+	    log_seek_next(&saving->seek, (int64_t)time_now_usec())) {
+		ask(saving);
+		return;
+	}
 	close_segment(saving);
 	if (saving->error) {
 		fail(saving, LOSS_UNWRITTEN, strerror(-saving->error));
-	} else if (answer->status == 404 || answer->status == 409) { /* already removed */
+	} else if (removed && first) {
 		abandon(saving);
 		finish(saving);
-	} else if (answer->error < 0) {
+	} else if (broken) {
 		fail(saving, LOSS_UNREAD, answer->text);
-	} else if (answer->status >= 300) {
+	} else if (answer->status >= 300 && !removed) {
 		saving->shortened = LOSS_UNREAD; /* a second attempt would be refused too */
 		fail(saving, LOSS_UNREAD, answer->body);
 	} else {
@@ -178,17 +194,25 @@ static void on_limit(void *userdata)
 	fail(userdata, LOSS_UNREAD, "the engine did not send it in time");
 }
 
+static void ask(struct saving *saving)
+{
+	lines_clear(&saving->lines);
+	saving->lines = (struct lines){
+		.timed = true, .written_usec = time_now_usec(), .fn = on_line, .userdata = saving
+	};
+	log_source_ask(saving->agentd->engine, saving->of->container, &saving->seek.request,
+		       on_body, on_end, saving, &saving->request);
+}
+
 static void attempt(struct saving *saving, uint64_t usec)
 {
 	saving->log = codec_copy(&kept_log_schema, saving->of);
 	saving->error = 0;
 	saving->start = (struct log_start){ 0, 0 };
-	saving->lines = (struct lines){
-		.timed = true, .written_usec = time_now_usec(), .fn = on_line, .userdata = saving
-	};
+	log_seek_begin(&saving->seek, &saving->range, saving->agentd->engine->podman,
+		       (int64_t)time_now_usec());
 	timer_arm(saving->limit, usec);
-	log_source_ask(saving->agentd->engine, saving->of->container, &saving->range, on_body,
-		       on_end, saving, &saving->request);
+	ask(saving);
 }
 
 struct saving *saving_new(struct agentd *agentd, struct kept_log *log, bool hurried, loop_fn done,

@@ -128,6 +128,7 @@ static void renewal(void)
 	fake_end(pending("/logs"), 0, 200);
 	pass(0);
 	lacks_part(progress_take(), "\"end\"", "a stream waits for all of its containers");
+	engine.hold = NULL;
 	fake_end(pending("/logs"), 0, 200);
 	pass(0);
 	has_part(progress_take(), "\"end\"", "and then reports its end");
