@@ -166,6 +166,7 @@ lab_keep_engine() {
 	echo "$2" >"$lab/$1/engine"
 	[ "$2" != absent ] || return 0
 	[ "$2" = podman ] || lab_offline "$1" dpkg --purge podman || return
+	[ "$2 ${TEST_DOCKER-}" != 'docker newest' ] || cp -r --remove-destination "$BUILD/docker/usr" "$(lab_root "$1")/" || return
 	[ "$2" = docker ] || lab_offline "$1" sh -c 'dpkg --purge docker.io docker-cli containerd && groupdel docker'
 }
 

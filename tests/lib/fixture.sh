@@ -225,3 +225,14 @@ child_of() {
 listens() {
 	perl -MIO::Socket::INET -e 'exit !IO::Socket::INET->new(PeerAddr => $ARGV[0], Timeout => 1)' "$1"
 }
+
+# With TEST_DOCKER=newest, the engines that a test starts and their client are those of tests/setup/docker.
+case ${TEST_DOCKER:-system} in
+system) ;;
+newest)
+	export PATH="$BUILD/docker/usr/sbin:$BUILD/docker/usr/bin:$PATH" DOCKER_CONFIG="$work/docker"
+	tests/setup/docker "$BUILD/docker" && mkdir "$DOCKER_CONFIG" &&
+		ln -s "$BUILD/docker/usr/libexec/docker/cli-plugins" "$DOCKER_CONFIG/" || exit 1
+	;;
+*) echo "cannot use TEST_DOCKER=$TEST_DOCKER: it must be system or newest" >&2 && exit 2 ;;
+esac

@@ -4,7 +4,7 @@
 # their disks, and each backup is restored on two new ones.
 #
 # The test itself is m9 on the lab's switch. It has the clients, the repositories and a registry. ONLY=sftp or ONLY=s3
-# leaves the other repository out.
+# leaves the other repository out. TEST_DOCKER=newest gives the machines the newest Docker.
 # shellcheck disable=SC2030,SC2031 # a client of another host sets HOST in a subshell
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -55,6 +55,7 @@ machines_boot() {
 		echo "{\"insecure-registries\": [\"$registry\"]}" >"$root/etc/docker/daemon.json"
 		prepare on "$member" systemctl reload docker.service
 	done
+	diag "$(on "$observer" docker info --format 'Docker {{.ServerVersion}} {{.DriverStatus}}')"
 	lab_install "$observer"
 }
 
