@@ -353,7 +353,8 @@ static char **separate_command(const struct verb_options *options, char *const *
 	char **line = NULL;
 
 	for (; *argv && !streq(*argv, "--"); argv++) {
-		const bool both = streq(*argv, "-it") || streq(*argv, "-ti");
+		const bool both =
+			strv_contains((char *[]){ "-it", "-ti", "-iT", "-Ti", NULL }, *argv);
 		const char *value = NULL;
 		const struct config_row *row = arguments_option(options, *argv, &value);
 
@@ -363,7 +364,7 @@ static char **separate_command(const struct verb_options *options, char *const *
 		}
 		strv_push(&line, xstrdup(both ? "-i" : *argv));
 		if (both)
-			strv_push(&line, xstrdup("-t"));
+			strv_push(&line, xstrdup(strchr(*argv, 'T') ? "-T" : "-t"));
 		else if (row && row->type != CONFIG_BOOL && !value && argv[1])
 			strv_push(&line, xstrdup(*++argv));
 	}

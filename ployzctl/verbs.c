@@ -69,7 +69,7 @@ const struct verb verbs[] = {
 	  VERB_COMMAND, VERBS_DAILY, "-i -t shop/db -- psql" },
 	{ "run", "[-i] [-t] [OPTION]... NS/SERVICE[/SLOT] -- COMMAND [ARGUMENT]...",
 	  "Run a command in a new container of a service", verb_exec, 2, SIZE_MAX, NULL,
-	  &options_exec, VERB_CHANGES, VERB_COMMAND, VERBS_DAILY, "shop/web -- rake db:migrate" },
+	  &options_run, VERB_CHANGES, VERB_COMMAND, VERBS_DAILY, "shop/web -- rake db:migrate" },
 	{ "schedule job", "NS/SERVICE", "Run a job to its end, for timerd", verb_schedule_job, 1, 1,
 	  NULL, NULL, VERB_CHANGES, VERB_HIDDEN, VERBS_DAILY, NULL },
 	{ "cp", "SOURCE DESTINATION", "Copy files to or from NS/SERVICE[/SLOT]:PATH", verb_cp, 2, 2,

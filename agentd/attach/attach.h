@@ -121,6 +121,8 @@ struct one_off *one_off_new(struct client *client, const struct attach_command *
 /* Returns the id of the container (borrowed) once that may start, otherwise NULL. `settings` are
  * added to its configuration. A failure goes to the client. */
 const char *one_off_poll(struct one_off *one_off, json_t *settings);
+/* Reports to the client of a failed command which entry point was skipped, if any. */
+void one_off_explain(const struct one_off *one_off, bool terminal);
 /* Has the container removed. Accepts NULL. */
 void one_off_free(struct one_off *one_off);
 /* The file of records has been written, or has failed with a negative errno. */

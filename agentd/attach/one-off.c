@@ -2,6 +2,7 @@
  * and the labels of a pre_deploy container that no deploy holds, so deploy/run.c removes it as soon
  * as it is missing from `one_offs`, also after a restart of agentd. */
 #include "agentd/agentd.h"
+#include "agentd/instance/entrypoint.h"
 
 #define ANNOUNCE_USEC (20 * 1000000ull)
 
@@ -13,6 +14,7 @@ struct one_off {
 	uint64_t until; /* for the announcement; boot-time clock */
 	struct announcement *announcement;
 	struct engine_request *request;
+	struct entrypoint entrypoint;
 };
 
 static void fail(const struct one_off *one_off, const char *hint, const char *why)
@@ -61,7 +63,9 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 		service->pre_deploy = codec_new(&pre_deploy_schema);
 	strv_free(service->pre_deploy->command);
 	service->pre_deploy->command = strv_copy(request->command);
-	strv_free(steal(service->expand)); /* the operator's words are literal */
+	service->pre_deploy->with_entrypoint = request->with_entrypoint;
+	if (!request->with_entrypoint || !strv_count(service->entrypoint))
+		strv_free(steal(service->expand));
 	job_schedule_free(steal(service->schedule));
 	one_off->run = (struct agent_run){ .command = order->command,
 					   .service = service,
@@ -149,6 +153,7 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 static void create(struct one_off *one_off, json_t *settings)
 {
 	struct agentd *agentd = one_off->client->agentd;
+	const struct service *service = one_off->run.service;
 	const struct creation creation = { one_off->name, one_off->address, .run = &one_off->run };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = xasprintf("/containers/create?name=%s", one_off->name);
@@ -159,6 +164,10 @@ static void create(struct one_off *one_off, json_t *settings)
 		client_finish(one_off->client, -1, &failure);
 		return;
 	}
+	/* Only the entry point is expanded; the operator's words are literal. */
+	if (service->expand)
+		expand_into(body, "Cmd", service->pre_deploy->command, service, NULL, NULL);
+	entrypoint_find(&one_off->entrypoint, agentd->engine, service, body);
 	json_array_extend(env, json_object_get(settings, "Env"));
 	json_object_set(settings, "Env", env);
 	json_object_update(body, settings);
@@ -167,8 +176,7 @@ static void create(struct one_off *one_off, json_t *settings)
 	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
 	json_object_set(host, "ConsoleSize", json_object_get(body, "ConsoleSize"));
 	json_object_set_new(host, "LogConfig", json_pack("{s:s}", "Type", "none"));
-	json_object_set_new(host, "Init",
-			    json_boolean(!agentd->engine->podman || one_off->run.service->init));
+	json_object_set_new(host, "Init", json_boolean(!agentd->engine->podman || service->init));
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, one_off,
 		   &one_off->request);
 }
@@ -194,6 +202,18 @@ const char *one_off_poll(struct one_off *one_off, json_t *settings)
 	return NULL;
 }
 
+void one_off_explain(const struct one_off *one_off, bool terminal)
+{
+	_cleanup_free_ char *note = NULL;
+
+	if (!one_off->entrypoint.skipped)
+		return;
+	note = xasprintf("ployzctl: the entry point `%s` was skipped; if the command needs it, add "
+			 "--with-entrypoint%s\n",
+			 one_off->entrypoint.skipped, terminal ? "\r" : "");
+	frame_add(&one_off->client->output, FRAME_STDERR, note, strlen(note));
+}
+
 void one_off_saved(struct agentd *agentd, int error)
 {
 	for (struct map_item *i = NULL; (i = map_next(&agentd->attachments.one_offs, i));) {
@@ -215,6 +235,7 @@ void one_off_free(struct one_off *one_off)
 	if (one_off->request)
 		records_set_uncertain(agentd->records, one_off->name);
 	engine_cancel(one_off->request);
+	entrypoint_clear(&one_off->entrypoint);
 	announce_free(one_off->announcement);
 	map_remove(&agentd->attachments.one_offs, one_off->name);
 	if (one_off->address)

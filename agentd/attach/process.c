@@ -89,6 +89,8 @@ static void finish(const struct process *process)
 	const bool missing = why && strstr(why, "exec") && !strstr(why, "chdir") &&
 			     (strstr(why, "not found") || strcasestr(why, "no such file"));
 
+	if (process->one_off && process->exit_code != 0)
+		one_off_explain(process->one_off, process->command->terminal);
 	if (!why) {
 		client_finish(process->client, process->exit_code, NULL);
 		return;

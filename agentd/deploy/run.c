@@ -4,6 +4,7 @@
  * that a command without a fact no longer exists. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
+#include "agentd/instance/entrypoint.h"
 #include "agentd/output/kept.h"
 
 #define STOP_USEC (10 * 1000000ull)
@@ -25,6 +26,7 @@ struct run {
 	bool announcing; /* the container exists, and its start waits for the announcement */
 	struct engine_request *request;
 	struct run_output *output;
+	struct entrypoint entrypoint;
 	struct timer *limit;
 	bool unknown; /* the engine may have created the container, or may still do so */
 	bool started, ended;
@@ -81,6 +83,7 @@ static void run_free(void *p)
 	ownership_free(run->ownership);
 	announce_free(run->announcement);
 	timer_free(run->limit);
+	entrypoint_clear(&run->entrypoint);
 	agent_run_free(run->order);
 	free(run->name);
 	free(run->container);
@@ -257,17 +260,28 @@ static void end(struct run *run, enum ran_state state, int64_t exit_code, char *
 		 ran_state_names[state], reason ? ": " : "", reason ? reason : "");
 }
 
+/* Returns the words that follow the failure of a command that has skipped an entry point, or "". */
+static char *skipped_text(const struct run *run)
+{
+	if (!run->entrypoint.skipped)
+		return xstrdup("");
+	return xasprintf(" (the entry point `%s` was skipped; `with_entrypoint: true` keeps it)",
+			 run->entrypoint.skipped);
+}
+
 static void end_with(struct run *run, int64_t code, bool oom)
 {
 	const struct pre_deploy *pre_deploy = run->order->service->pre_deploy;
 	const char *last = run_output_last(run->output);
+	_cleanup_free_ char *skipped = skipped_text(run);
 
 	if (run->cancelled) {
 		end(run, RAN_FAILED, code, xstrdup(CANCELLED));
 	} else if (run->timed_out) {
 		_cleanup_free_ char *limit = duration_human(pre_deploy->timeout);
 
-		end(run, RAN_FAILED, code, xasprintf("it did not finish within %s", limit));
+		end(run, RAN_FAILED, code,
+		    xasprintf("it did not finish within %s%s", limit, skipped));
 	} else if (code == 0) {
 		end(run, RAN_DONE, 0, NULL);
 	} else {
@@ -278,7 +292,7 @@ static void end_with(struct run *run, int64_t code, bool oom)
 							run->order->command.epoch, last ?: "");
 
 		end(run, RAN_FAILED, code,
-		    xasprintf("%s%s%s", ended, last ? "; its last line: " : "", quote));
+		    xasprintf("%s%s%s%s", ended, skipped, last ? "; its last line: " : "", quote));
 	}
 }
 
@@ -388,13 +402,14 @@ static void follow(struct run *run)
 static void on_started(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;
+	_cleanup_free_ char *skipped = skipped_text(run);
 
 	run->request = NULL;
 	if (engine_ok(answer))
 		follow(run);
 	else
 		end(run, RAN_FAILED, -1,
-		    xasprintf("the engine cannot start the container: %s",
+		    xasprintf("the engine cannot start the container%s: %s", skipped,
 			      expand_hide(run->order->service, answer->message)));
 }
 
@@ -593,6 +608,7 @@ static void create(struct run *run)
 	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
 	timer_arm(run->limit, run->order->service->pre_deploy->timeout);
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, run, &run->request);
+	entrypoint_find(&run->entrypoint, agentd->engine, run->order->service, body);
 }
 
 static void on_volumes(enum volume_verdict verdict, const char *reason, void *userdata)

@@ -487,6 +487,20 @@ int container_config(const struct agent_start *order, const struct container_con
 	return 0;
 }
 
+static int set_run_command(const struct service *service, json_t *body, struct failure *failure)
+{
+	char *const *command = service->pre_deploy->command;
+
+	if (service->pre_deploy->with_entrypoint && !is_cleared(service->entrypoint))
+		return expand_into(body, "Cmd", command, service, body, failure)
+			       ?: expand_into(body, "Entrypoint", service->entrypoint, service,
+					      body, failure);
+	if (expand_into(body, "Entrypoint", command, service, body, failure) < 0)
+		return -EINVAL;
+	json_object_set_new(body, "Cmd", json_array());
+	return 0;
+}
+
 int container_run_config(const struct agent_run *order, const struct container_context *context,
 			 json_t **ret, struct failure *failure)
 {
@@ -498,11 +512,9 @@ int container_run_config(const struct agent_run *order, const struct container_c
 		return r;
 	body = begin(service, &order->command, order->digest, context);
 	label(json_object_get(body, "Labels"), "run", container_run_name(order));
-	/* The manifest gives the whole command line: the image's entrypoint is left out. */
-	r = expand_into(body, "Entrypoint", service->pre_deploy->command, service, body, failure);
+	r = set_run_command(service, body, failure);
 	if (r < 0)
 		return r;
-	json_object_set_new(body, "Cmd", json_array());
 	r = common(service, order->command.ns, VOLUME_SET(order), context, body, failure);
 	if (r < 0)
 		return r;

@@ -20,6 +20,7 @@ static const struct codec_field attach_command_fields[] = {
 	FIELD(struct attach_command, directory, CODEC_STRING, .max = PATH_MAX),
 	FIELD(struct attach_command, input, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, terminal, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct attach_command, with_entrypoint, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, rows, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
 	FIELD(struct attach_command, columns, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
 	FIELD_END,

@@ -44,6 +44,7 @@ struct attach_command { /* agentd.exec, agentd.spawn */
 	char *directory;
 	bool input;
 	bool terminal;
+	bool with_entrypoint;
 	int64_t rows, columns;
 };
 struct attach_job { /* agentd.job */

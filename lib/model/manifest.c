@@ -336,6 +336,7 @@ static const struct codec_field pre_deploy_fields[] = {
 	FIELD(struct pre_deploy, command, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct pre_deploy, timeout, CODEC_DURATION, .min = SECOND, .max = DAY,
 	      .initial = 5 * MINUTE),
+	FIELD(struct pre_deploy, with_entrypoint, CODEC_BOOL, FOR_CONTINUITY),
 	FIELD_END,
 };
 const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);

@@ -148,6 +148,7 @@ struct placement {
 struct pre_deploy {
 	char **command;
 	uint64_t timeout; /* µs */
+	bool with_entrypoint;
 };
 struct job_schedule {
 	struct times times;

@@ -104,7 +104,7 @@ int image_upload(struct ployzctl *ctl, const char *image);
 
 /* --- exec.c, job.c, cp.c, forward.c, restart.c, manifest.c and image.c */
 
-extern const struct verb_options options_exec;
+extern const struct verb_options options_exec, options_run;
 int verb_exec(struct ployzctl *ctl, const struct command *command); /* also `run` */
 int verb_schedule_job(struct ployzctl *ctl, const struct command *command);
 int verb_cp(struct ployzctl *ctl, const struct command *command);

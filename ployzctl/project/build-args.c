@@ -49,6 +49,24 @@ char *build_args_name(const struct node *build, const char *image)
 	return xasprintf("%s_%s:%s", repository, hash, tag);
 }
 
+/* Older clients would take an underscore for the hash of other arguments. */
+char *build_args_suffix(const char *sources, const char *tag)
+{
+	_cleanup_free_ char *hash = sources ? hash_slowly(sources, tag) : NULL;
+
+	return hash ? xasprintf("--%s", hash) : xstrdup("");
+}
+
+bool build_args_match(const struct node *build, const char *sources, const char *image)
+{
+	const char *colon = sources ? strchr(image, ':') : NULL;
+	_cleanup_free_ char *suffix = colon ? build_args_suffix(sources, colon + 1) : NULL;
+	_cleanup_free_ char *name =
+		suffix && strstr(image, suffix) ? build_args_name(build, image) : NULL;
+
+	return streq(name, image);
+}
+
 static bool is_on_this_host(const char *image)
 {
 	static const char *const engines[] = { "docker", "podman" };

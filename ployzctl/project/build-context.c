@@ -1,15 +1,18 @@
-/* Keeps contexts and recovery files out of a build. Docker has no option that excludes a file, and
- * the project's .dockerignore is the user's, so the builder gets a tree of links without them. */
+/* Reads the context of a build, to hash it and to keep contexts and recovery files out of it.
+ * Docker has no option that excludes a file, and the project's .dockerignore is the user's, so the
+ * builder gets a tree of links without them. */
 #include "ployzctl/project/project.h"
 
 #include <fcntl.h>
 #include <fts.h>
+#include <sodium.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 
 #include "ployzctl/key-files.h"
 
 #define IGNORE_MAX_BYTES ((size_t)1 << 20)
+#define DOCKERFILE_MAX_BYTES ((size_t)1 << 20)
 
 DEFINE_CLEANUP(FTS, fts_close);
 
@@ -25,10 +28,15 @@ static void tree_clear(struct tree *tree)
 	strv_free(tree->key_files);
 }
 
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
 static FTS *open_tree(const char *root)
 {
 	FTS *walk = fts_open((char *[]){ (char *)root, NULL },
-			     FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+			     FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, by_name);
 
 	if (!walk)
 		mem_exhausted();
@@ -53,23 +61,38 @@ static const FTSENT *next_entry(const struct tree *tree, FTS *walk)
 	return entry;
 }
 
-/* Some builders prefer one of the other files. */
-static char **read_ignored(const struct node *build)
+static char *dockerfile_path(const struct node *build)
+{
+	const char *name = compose_text(build, "dockerfile") ?: "Dockerfile";
+
+	return *name == '/' ? xstrdup(name)
+			    : xasprintf("%s/%s", compose_text(build, "context"), name);
+}
+
+/* Returns the path of the .dockerignore, and then those that some builders prefer. */
+static char **ignore_files(const struct node *build)
 {
 	const char *root = compose_text(build, "context");
-	const char *name = compose_text(build, "dockerfile") ?: "Dockerfile";
-	_cleanup_free_ char *beside = *name == '/' ? xstrdup(name) : xasprintf("%s/%s", root, name);
-	_cleanup_free_ char *path = xasprintf("%s/.dockerignore", root), *text = NULL;
-	_cleanup_(strv_freep) char **others = NULL;
+	_cleanup_free_ char *beside = dockerfile_path(build);
+	char **paths = NULL;
 
-	strv_push(&others, xasprintf("%s/.containerignore", root));
-	strv_push(&others, xasprintf("%s.containerignore", beside));
-	strv_push(&others, xasprintf("%s.dockerignore", beside));
-	for (char **other = others; *other; other++)
+	strv_push(&paths, xasprintf("%s/.dockerignore", root));
+	strv_push(&paths, xasprintf("%s/.containerignore", root));
+	strv_push(&paths, xasprintf("%s.containerignore", beside));
+	strv_push(&paths, xasprintf("%s.dockerignore", beside));
+	return paths;
+}
+
+static char **read_ignored(const struct node *build)
+{
+	_cleanup_(strv_freep) char **paths = ignore_files(build);
+	_cleanup_free_ char *text = NULL;
+
+	for (char **other = paths + 1; *other; other++)
 		if (access(*other, F_OK) == 0)
 			return NULL;
-	return file_read(path, IGNORE_MAX_BYTES, &text, NULL) == 0 ? strv_split(text, "\r\n")
-								   : NULL;
+	return file_read(*paths, IGNORE_MAX_BYTES, &text, NULL) == 0 ? strv_split(text, "\r\n")
+								     : NULL;
 }
 
 /* The builder cannot read a file either that cannot be read here. */
@@ -113,6 +136,96 @@ static void warn_of_sealed(const struct tree *tree, const struct compose *c,
 				compose_relative(c, c->cwd,
 						 compose_path(c, tree->root, ".dockerignore")));
 	}
+}
+
+/* --- the hash */
+
+static bool list_contents(struct strbuf *list, const char *path)
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	unsigned char buffer[BUFSIZ], hash[crypto_generichash_BYTES];
+	crypto_generichash_state state;
+	ssize_t size = -1;
+
+	crypto_generichash_init(&state, NULL, 0, sizeof(hash));
+	while (fd >= 0 && (size = read(fd, buffer, sizeof(buffer))) > 0)
+		crypto_generichash_update(&state, buffer, (size_t)size);
+	crypto_generichash_final(&state, hash, sizeof(hash));
+	strbuf_add(list, (const char *)hash, sizeof(hash));
+	return size == 0;
+}
+
+/* Leaves out the times, the owners and the group's write bit, which differ between checkouts. */
+static bool list_path(struct strbuf *list, const struct tree *tree, const char *path)
+{
+	_cleanup_free_ char *top = xasprintf("%s/%s", tree->root, path);
+	_cleanup_(fts_closep) FTS *walk = open_tree(top);
+
+	for (const FTSENT *entry = NULL; (entry = next_entry(tree, walk));) {
+		const char *name = relative(tree, entry);
+		char target[PATH_MAX] = "";
+
+		if (entry->fts_errno == ENOENT ||
+		    (*name && ignored_for_certain(tree->ignored, name)))
+			continue;
+		if (entry->fts_errno || entry->fts_info == FTS_SLNONE ||
+		    (entry->fts_info == FTS_SL &&
+		     readlink(entry->fts_path, target, sizeof(target) - 1) < 0))
+			return false;
+		if (*name)
+			strbuf_printf(list, "%o %zu %s %zu %s",
+				      entry->fts_statp->st_mode & ~(mode_t)S_IWGRP, strlen(name),
+				      name, strlen(target), target);
+		if (entry->fts_info == FTS_F && !list_contents(list, entry->fts_path))
+			return false;
+	}
+	return true;
+}
+
+static bool uses_other_build(const struct compose *c, const struct node *build,
+			     struct dockerfile *dockerfile)
+{
+	NODE_EACH (arg, node_get(build, "args"))
+		strv_push(&dockerfile->images, xstrdup(node_text(arg) ?: ""));
+	NODE_EACH (other, c->builds)
+		if (other != build && dockerfile_may_use(dockerfile, compose_text(other, "image")))
+			return true;
+	return false;
+}
+
+char *build_context_hash(const struct compose *c, const struct node *build)
+{
+	_cleanup_(tree_clear) struct tree tree = { compose_text(build, "context"),
+						   read_ignored(build), NULL };
+	_cleanup_(dockerfile_clear) struct dockerfile dockerfile = { 0 };
+	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
+	_cleanup_(strv_freep) char **ignores = ignore_files(build);
+	_cleanup_free_ char *file = dockerfile_path(build), *text = NULL;
+	const char *written = compose_text(build, "dockerfile_inline");
+
+	if (*tree.root != '/' ||
+	    (!written && file_read(file, DOCKERFILE_MAX_BYTES, &text, NULL) < 0))
+		return NULL;
+	dockerfile_read(written ?: text, &dockerfile);
+	if (dockerfile.downloads || uses_other_build(c, build, &dockerfile))
+		return NULL;
+	crypto_prepare();
+	strbuf_printf(&list, "%s\n%s\n", written ?: text, compose_text(build, "platform") ?: "");
+	NODE_EACH (label, node_get(build, "labels"))
+		strbuf_printf(&list, "%s=%s\n", label->key, node_text(label) ?: "");
+	for (char **path = ignores; *path; path++)
+		list_contents(&list, *path);
+	for (char **path = dockerfile.paths; path && *path; path++)
+		if (!list_path(&list, &tree, *path))
+			return NULL;
+	NODE_EACH (item, node_get(build, "additional_contexts")) {
+		const struct tree other = { .root = node_text(item) ?: "" };
+
+		strbuf_printf(&list, "%s\n", item->key);
+		if (*other.root != '/' || !list_path(&list, &other, ""))
+			return NULL;
+	}
+	return hash_hex(list.text, list.size);
 }
 
 /* --- the stand-in */

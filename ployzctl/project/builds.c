@@ -16,6 +16,8 @@ struct building {
 	struct map images;    /* result of build_key() → the name of its image (borrowed) */
 	char **published, **unpublished; /* the names for which a registry was asked */
 	char **sent;
+	char **visited; /* names of services */
+	bool always;	/* --build */
 };
 
 static void building_clear(struct building *building)
@@ -25,6 +27,7 @@ static void building_clear(struct building *building)
 	strv_free(building->published);
 	strv_free(building->unpublished);
 	strv_free(building->sent);
+	strv_free(building->visited);
 }
 
 /* Returns the build whose result the service runs: its own, or that of a service with its image. */
@@ -315,9 +318,9 @@ static int add_tag(const struct building *b, const struct node *build, const cha
 			      build->key, tag, b->builder.engine);
 }
 
-/* Names the image `draft` after its id. */
+/* Names the image `draft` after its id, and after `sources` unless that is NULL. */
 static int name_draft(const struct building *b, const struct node *build, const char *draft,
-		      const char **ret)
+		      const char *sources, const char **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *id = NULL;
@@ -327,9 +330,11 @@ static int name_draft(const struct building *b, const struct node *build, const 
 	if (r < 0)
 		return session_report(&failure);
 	if (id) {
+		_cleanup_free_ char *tag = xasprintf("%.*s", IMAGE_BUILT_DIGITS,
+						     strchr(id, ':') ? strchr(id, ':') + 1 : id);
+		_cleanup_free_ char *suffix = build_args_suffix(sources, tag);
 		_cleanup_free_ char *plain =
-			xasprintf("%.*s:%.*s", (int)strcspn(draft, ":"), draft, IMAGE_BUILT_DIGITS,
-				  strchr(id, ':') ? strchr(id, ':') + 1 : id);
+			xasprintf("%.*s%s:%s", (int)strcspn(draft, ":"), draft, suffix, tag);
 		_cleanup_free_ char *hashed = build_args_name(build, plain);
 
 		name = compose_print(&b->project->compose, "%s", hashed);
@@ -398,7 +403,8 @@ static bool run_build(const struct building *b, const struct builder_mode *mode,
 			(int[]){ input, STDERR_FILENO, STDERR_FILENO }) == 0;
 }
 
-static int build_image(const struct building *b, const struct node *build, const char **ret)
+static int build_image(const struct building *b, const struct node *build, const char *sources,
+		       const char **ret)
 {
 	const struct builder_mode *mode = builder_choose(&b->builder, build);
 	_cleanup_free_ char *nonce = id_new();
@@ -430,7 +436,7 @@ static int build_image(const struct building *b, const struct node *build, const
 			FAILURE_FAILED, builder_hint(&b->builder),
 			"cannot build service %s (%s:%d): %s has failed, so nothing was deployed",
 			build->key, build->file, build->line, b->builder.engine);
-	return name_draft(b, build, draft, ret);
+	return name_draft(b, build, draft, sources, ret);
 }
 
 /* Returns a text that is the same for builds that differ only in the name of their result. */
@@ -446,35 +452,134 @@ static char *build_key(const struct node *build)
 	return json_sorted(json);
 }
 
+/* --- unchanged sources
+ *
+ * Without its cache, a builder makes a new image of the same sources. That matters only for a
+ * service that has to stop before its replacement starts, such as a database. */
+
+/* Whether such a service runs the build with this key. */
+static bool interrupts(const struct project *project, const char *key)
+{
+	for (size_t i = 0; i < project->manifest->n_services; i++) {
+		const struct service *service = &project->manifest->services[i];
+		const struct node *build = build_of(project, service);
+		_cleanup_(secret_text_freep) char *other = build ? build_key(build) : NULL;
+
+		if (streq(key, other) && !service->once && !service->schedule &&
+		    service_update(project->manifest, service, NULL) == UPDATE_STOP_FIRST)
+			return true;
+	}
+	return false;
+}
+
+/* A deploy is also the way to replace an image that was lost with its machines. */
+static bool is_on_its_machine(const struct project *project, const char *name, const char *image)
+{
+	const struct head_service *service = head_service(project->head, name);
+	const struct agent_list list = { .command.ns = project->manifest->ns,
+					 .images = (char *[]){ (char *)image, NULL } };
+
+	for (size_t i = 0; service && i < service->n_slots; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(agent_listed_freep) struct agent_listed *listed = NULL;
+
+		if (await_machine(project->ctl, SUBJECT_AGENT_LIST, service->slots[i].machine,
+				  &list, CHANGE_USEC, &listed, &failure) >= 0 &&
+		    listed->n_images && listed->images[0].digest)
+			return true;
+	}
+	return false;
+}
+
+/* An engine that has the image is left to decide by its cache, which also knows the base images. */
+static bool keep_image(const struct building *b, struct service *service, const struct node *build,
+		       const char *sources)
+{
+	const char *image = committed_image(b->project, service->name);
+
+	if (!image || b->always || compose_is(build, "pull") || compose_is(build, "no_cache") ||
+	    compose_at(build, "no_cache_filter") ||
+	    streq(compose_text(build, "pull_policy"), "build"))
+		return false;
+	if (!build_args_match(build, sources, image) ||
+	    builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "image", "inspect",
+							    image, NULL }) ||
+	    !is_on_its_machine(b->project, service->name, image))
+		return false;
+	terminal_line(stderr,
+		      "service %s keeps its image, because its sources are unchanged; to replace "
+		      "it, add --build",
+		      service->name);
+	set_image(service, image);
+	return true;
+}
+
+/* --- all services */
+
+/* A service that keeps its image is still built if it has a tag, which another build may use. */
 static int build_service(struct building *b, struct service *service, const struct node *build)
 {
 	_cleanup_(secret_text_freep) char *key = build_key(build);
+	_cleanup_free_ char *sources = interrupts(b->project, key)
+					       ? build_context_hash(&b->project->compose, build)
+					       : NULL;
+	const bool kept = keep_image(b, service, build, sources);
 	const char *image = map_get(&b->images, key);
-	const int code = image ? 0 : build_image(b, build, &image);
+	int code = 0;
 
+	if (!image && (!kept || compose_at(build, "tag")))
+		code = build_image(b, build, sources, &image);
 	if (!image)
 		return code;
 	map_put(&b->images, key, (char *)image);
-	return add_tag(b, build, image) ?: deliver(b, service, image);
+	code = add_tag(b, build, image);
+	return code || kept ? code : deliver(b, service, image);
+}
+
+static int visit(struct building *b, const char *name);
+
+static int visit_dependencies(struct building *b, const char *name)
+{
+	const struct service *service = manifest_service(b->project->manifest, name);
+	int code = 0;
+
+	for (char **other = service ? service->depends_on : NULL; !code && other && *other; other++)
+		code = visit(b, *other);
+	return code;
+}
+
+/* Builds the dependencies first, because a Dockerfile may use their images. A service that only
+ * shares an image also has those of the one that builds it. */
+static int visit(struct building *b, const char *name)
+{
+	struct service *service = (struct service *)manifest_service(b->project->manifest, name);
+	const struct node *build = service ? build_of(b->project, service) : NULL;
+	int code = 0;
+
+	if (!service || strv_contains(b->visited, name))
+		return 0;
+	strv_push(&b->visited, xstrdup(name));
+	code = visit_dependencies(b, name);
+	if (!code && build)
+		code = visit_dependencies(b, build->key);
+	if (code || !build)
+		return code;
+	if (b->always || !is_published(b, build))
+		return build_service(b, service, build);
+	set_image(service, compose_text(build, "image"));
+	return 0;
 }
 
 int builds_run(const struct project *project, bool always)
 {
-	_cleanup_(building_clear) struct building b = { .project = project, .images = MAP_INIT };
+	_cleanup_(building_clear) struct building b = { .project = project,
+							.images = MAP_INIT,
+							.always = always };
 	int code = node_item(project->compose.builds, 0)
 			   ? builder_open(&b.builder, project->ctl) ?: find_platform(&b)
 			   : 0;
 
-	for (size_t i = 0; !code && i < project->manifest->n_services; i++) {
-		struct service *service = &project->manifest->services[i];
-		const struct node *build = build_of(project, service);
-
-		if (!build)
-			continue;
-		if (!always && is_published(&b, build))
-			set_image(service, compose_text(build, "image"));
-		else
-			code = build_service(&b, service, build);
-	}
+	for (size_t i = 0; !code && i < project->manifest->n_services; i++)
+		code = visit(&b, project->manifest->services[i].name);
 	return code;
 }

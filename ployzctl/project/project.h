@@ -75,6 +75,17 @@ const char *builder_hint(const struct builder *builder);
 /* Whether these lines of a .dockerignore certainly exclude the relative path, and all below it. */
 bool ignored_for_certain(char *const *lines, const char *path);
 
+/* --- dockerfile.c (pure) */
+
+struct dockerfile {
+	char **paths;	/* what it may read of its context, as relative paths; "" is all of it */
+	char **images;	/* the words that may name an image */
+	bool downloads; /* it adds a file from a URL */
+};
+void dockerfile_read(const char *text, struct dockerfile *ret);
+bool dockerfile_may_use(const struct dockerfile *dockerfile, const char *image);
+void dockerfile_clear(struct dockerfile *dockerfile);
+
 /* --- build-context.c */
 
 struct build_contexts {
@@ -88,13 +99,17 @@ int build_contexts_add(struct build_contexts *contexts, const struct node *build
 /* Returns what the builder gets for the context (borrowed). */
 const char *build_contexts_get(const struct build_contexts *contexts, const char *context);
 void build_contexts_clear(struct build_contexts *contexts);
+/* Returns a hash of the files that a build reads, which is the same in every checkout. Returns NULL
+ * if it has other sources too, or if one cannot be read. The caller frees the result. */
+char *build_context_hash(const struct compose *c, const struct node *build);
 
 /* --- builds.c */
 
 /* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
 void builds_assume(const struct project *project, bool explain);
 /* Builds the images, sends them to the session's machine, and names them in the manifest. Without
- * `always`, an image that is published is not built. */
+ * `always`, an image that is published is not built, and a database with unchanged sources keeps
+ * its image. */
 int builds_run(const struct project *project, bool always);
 /* Applies --pull to the named services, or to all that have a registry. A build then pulls its base
  * images. Returns 0, or an exit code after printing an error. */

@@ -162,6 +162,7 @@ static const struct input_key keys[] = {
 	{ "placement", "spread", "what the replicas are spread over", NULL },
 
 	{ "pre_deploy", "command", "the deploy fails if this command does", NULL },
+	{ "pre_deploy", "with_entrypoint", "pass the command to the entry point", NULL },
 	{ "pre_deploy", "timeout", "time limit of the command", NULL },
 	{ "job_schedule", "every", "interval of at least 10s; excludes `cron`", NULL },
 	{ "job_schedule", "zone", "time zone of `cron`, such as Europe/Berlin; absent: UTC", NULL },

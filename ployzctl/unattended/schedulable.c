@@ -71,6 +71,9 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 		return session_refuse(FAILURE_INVALID, "leave out that option",
 				      "cannot schedule `%s` with --%s: %s", row->verb, row->refused,
 				      row->why);
+	if (arguments_value(command, "no-tty"))
+		return session_refuse(FAILURE_INVALID, "leave out that option",
+				      "cannot schedule `%s` with -T: %s", row->verb, row->why);
 	if (arguments_has(trial->verb, "older-than") && !arguments_value(command, "older-than"))
 		return session_refuse(
 			FAILURE_INVALID,
@@ -209,6 +212,7 @@ int schedulable_parse(struct ployzctl *ctl, struct schedule_record *schedule,
 	on = arguments_value(&command, "on");
 	ret->machine = on ? xstrdup(*on) : NULL;
 	ret->has_rate = arguments_value(&command, "rate");
+	ret->with_entrypoint = arguments_value(&command, "with-entrypoint");
 	return take_targets(trial.verb, command.words, schedule, &ret->targets);
 }
 
@@ -301,6 +305,8 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		code = features_require(ctl, FEATURE_FAILOVER, "schedule add --on-outage");
 	else if (!names->targets && streq(row->verb, "volume standby"))
 		code = features_require(ctl, FEATURE_FAILOVER, "volume standby --all");
+	else if (names->with_entrypoint)
+		code = features_require(ctl, FEATURE_CONTINUITY, "run --with-entrypoint");
 	if (code)
 		return code;
 	if (!names->targets)

@@ -32,8 +32,8 @@ help_options() {
 
 # page_options PAGE ITEM [SECTION]: from a list of options, `--key ARGUMENT` and its text, without a short form before it.
 page_options() {
-	items "$1" "${3:-DESCRIPTION}" | awk -F "$tab" -v OFS="$tab" -v in_="$2" '$2 == in_ && $3 ~ /^--*[a-z]/ {
-		sub(/^-[a-z], /, "", $3); gsub(/ \| /, "|", $3); print $3, $4}'
+	items "$1" "${3:-DESCRIPTION}" | awk -F "$tab" -v OFS="$tab" -v in_="$2" '$2 == in_ && $3 ~ /^--*[a-zA-Z]/ {
+		sub(/^-[a-zA-Z], /, "", $3); gsub(/ \| /, "|", $3); print $3, $4}'
 }
 
 # --- the daemons and `ployzctl dev`: every option, its argument, its default
