@@ -138,7 +138,8 @@ static int end_ssh(pid_t pid)
 }
 
 /* ssh stays in the process group, so that it can prompt at the terminal. It ignores the signals for
- * that group, because a verb needs the connection to cancel its work. */
+ * that group, because a verb needs the connection to cancel its work. They are also blocked,
+ * because an ssh that uses a kept connection installs its handlers in any case. */
 _noreturn_ static void run_relay(const struct ssh *ssh, int control, int stream, char *const *argv)
 {
 	static const int ignored[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE };
@@ -152,9 +153,14 @@ _noreturn_ static void run_relay(const struct ssh *ssh, int control, int stream,
 	struct message message;
 	int listener, r;
 	pid_t pid = 0;
+	sigset_t blocked;
 
-	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
+	sigemptyset(&blocked);
+	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++) {
 		signal(ignored[i], SIG_IGN);
+		sigaddset(&blocked, ignored[i]);
+	}
+	sigprocmask(SIG_BLOCK, &blocked, NULL);
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	r = program_start(&options, &pid);
 	if (r == 0 && (dup2(control, RELAY_CONTROL) < 0 || dup2(ssh->stream, RELAY_STREAM) < 0))
