@@ -299,6 +299,8 @@ char *programs_client_directory(void);
 /* Returns the path with which a child runs this version of ployzctl, also after an upgrade has
  * replaced the file. The caller owns it. */
 char *programs_client(void);
+/* Whether ployzctl-docker runs this process. Docker cannot publish a port on its loopback. */
+bool programs_in_container(void);
 /* Returns 0 if the daemons are installed, or a negative errno and sets `failure`. */
 int programs_check_daemons(struct failure *failure);
 /* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */

@@ -48,6 +48,13 @@ char *programs_client(void)
 						      : xstrdup("/proc/self/exe");
 }
 
+bool programs_in_container(void)
+{
+	_cleanup_free_ char *self = programs_self();
+
+	return str_starts(self, "/.ployzctl-docker/");
+}
+
 int programs_check_daemons(struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();

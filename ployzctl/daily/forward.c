@@ -177,9 +177,11 @@ static int find_port(struct listener *listener, struct failure *failure)
 static int listen_locally(struct listener *listener, struct failure *failure)
 {
 	_cleanup_free_ char *hint = xasprintf("write :%s to get a free port", listener->name);
-	struct sockaddr_in address = { .sin_family = AF_INET,
-				       .sin_port = htons((uint16_t)listener->local),
-				       .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	struct sockaddr_in address = {
+		.sin_family = AF_INET,
+		.sin_port = htons((uint16_t)listener->local),
+		.sin_addr.s_addr = htonl(programs_in_container() ? INADDR_ANY : INADDR_LOOPBACK)
+	};
 	socklen_t size = sizeof(address);
 	const int on = 1;
 	int r;

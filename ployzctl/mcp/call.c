@@ -27,8 +27,8 @@ static char **command_line(const struct invocation *invocation, char *const *clu
 /* Returns the variables with which ployzctl and ssh reach the cluster. */
 static char **environment(void)
 {
-	static const char *const names[] = { "HOME", "PATH", "PLOYZ_CONTEXT", "PLOYZ_DIR",
-					     "SSH_AUTH_SOCK" };
+	static const char *const names[] = { "HOME",	  "PATH",	   "PLOYZ_CONTEXT",
+					     "PLOYZ_DIR", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR" };
 	char **variables = NULL;
 
 	strv_push(&variables, xstrdup("NO_COLOR=1"));

@@ -256,7 +256,12 @@ static int listen_on(struct address *address)
 	_cleanup_close_ int fd =
 		socket(address->socket.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	struct sockaddr *name = (struct sockaddr *)&address->socket;
+	struct sockaddr_in any = *(struct sockaddr_in *)&address->socket;
 
+	/* The launcher has chosen the port, and the address stays the one that browsers name. */
+	any.sin_addr.s_addr = htonl(INADDR_ANY);
+	if (name->sa_family == AF_INET && programs_in_container())
+		name = (struct sockaddr *)&any;
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)) < 0 ||
 	    bind(fd, name, address->length) < 0 || listen(fd, SOMAXCONN) < 0 ||
 	    getsockname(fd, name, &address->length) < 0)

@@ -146,7 +146,8 @@ dev='ployzctl/dev/*.c'
 # shellcheck disable=SC2086 # patterns of files
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
 # shellcheck disable=SC2046 # a list of files
-same "$(page_variables ployzctl.1)" "$(variables lib/base/terminal.c $(find ployzctl -name '*.c' ! -path '*/dev/*'))" 'ployzctl(1) has those of the verbs'
+same "$(page_variables ployzctl.1)" "$(variables lib/base/terminal.c $(find ployzctl -name '*.c' ! -path '*/dev/*')
+	grep -o '{PLOYZ_[A-Z_]*' debian/ployzctl-docker | tr -d '{')" 'ployzctl(1) has those of the verbs and of the launcher'
 for program in $daemons; do
 	# shellcheck disable=SC2046 # a list of files
 	is "$(page_variables "$program.8")" "$(variables $(find "$program" -name '*.c') | sort -u)" "$program(8) has its own"
