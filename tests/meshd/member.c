@@ -156,6 +156,10 @@ static const struct {
 	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'generation':1}}",
 	  "cannot remove machine gamma: deploy d7 of namespace more is still open and may use the "
 	  "machine; wait until the deploy has finished, or run `ployzctl deploy sweep more`" },
+	{ "gamma", MACHINE_REMOVED, false,
+	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'generation':1,'yields':true}}",
+	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'removed','operator':'ada','why':"
+	  "'disk'}" },
 	{ "gamma", MACHINE_REMOVED, false, "[]",
 	  "cannot remove machine gamma: the state of namespace more cannot be decoded; check that "
 	  "all machines run the same version" },

@@ -30,7 +30,7 @@ rows() {
 }
 # longer COLUMNS: the lines of standard input that do not fit.
 longer() {
-	perl -CS -ne "s/\\r//; print if length > $1 + 1"
+	perl -CS -ne "s/\\r\$//; s/.*\\e\\[K//; print if length > $1 + 1"
 }
 # example PLACEHOLDER: a valid value.
 example() {
@@ -73,8 +73,8 @@ while read -r verb; do
 		case "$verb $option" in
 		*' --with' | *' --env' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
 		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
-		'offsite restore --map' | 'offsite restore --host' | 'logs --grep') set -- 0 '^Usage' ;;
-		'offsite '*' --env-file') set -- 2 "option $option: it is given twice" ;;
+		'offsite restore --map' | 'offsite restore --host' | 'logs --grep' | 'route trust --header') set -- 0 '^Usage' ;;
+		'offsite '*' --env-file' | 'protect --env-file') set -- 2 "option $option: it is given twice" ;;
 		'plan --file' | 'deploy --file' | 'convert --file' | *' --env-file' | *' --profile') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac
