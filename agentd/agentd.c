@@ -1,5 +1,6 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
+#include "agentd/deploy/takeover.h"
 #include "agentd/watch/disks.h"
 #include "agentd/output/kept.h"
 
@@ -357,6 +358,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->queries = queries_new(agentd);
 	agentd->aborts = abort_new(agentd);
 	agentd->settle = settle_new(agentd);
+	takeover_load(agentd);
 	agentd->facts = facts_new(agentd, &facts_ops);
 	agentd->images = images_new(agentd);
 	agentd->tickets = tickets_new(agentd);
@@ -399,6 +401,9 @@ void agentd_free(struct agentd *agentd)
 	abort_free(agentd->aborts);
 	seal_free_all(agentd);
 	settle_free(agentd->settle);
+	if (agentd->takeovers)
+		project_cancel_all(agentd->takeovers);
+	takeover_free_all(agentd->takeovers);
 	map_clear(&agentd->readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);

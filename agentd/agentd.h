@@ -168,6 +168,7 @@ struct agentd {
 	struct aborts *aborts;
 	struct seals seals;
 	struct settle *settle;
+	struct takeovers *takeovers;
 	struct announcements announcements;
 	struct applied_queue applied;
 	struct map unconfirmed; /* machine id → uint64_t; see unconfirmed.c */

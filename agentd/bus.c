@@ -1,5 +1,6 @@
 /* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
+#include "agentd/deploy/takeover.h"
 #include "agentd/image/bases.h"
 #include "agentd/reseal.h"
 
@@ -605,6 +606,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_RESUME] = { execute_resume, NEEDS_LOCK | NEEDS_ORDER, NULL },
 	[SUBJECT_AGENT_REMOVE] = { execute_remove, 0, instance_of_ref },
 	[SUBJECT_COPY_SEAL] = { execute_seal, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_AGENT_TAKEOVER] = { takeover_serve, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_AGENT_FENCE] = { execute_fence, NEEDS_NO_EPOCH, NULL },
 	[SUBJECT_AGENT_LIST] = { execute_list, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
@@ -657,6 +659,7 @@ ENDPOINT(on_stop, SUBJECT_AGENT_STOP)
 ENDPOINT(on_resume, SUBJECT_AGENT_RESUME)
 ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
 ENDPOINT(on_copy_seal, SUBJECT_COPY_SEAL)
+ENDPOINT(on_takeover, SUBJECT_AGENT_TAKEOVER)
 ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
 ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
 ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
@@ -735,6 +738,8 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_STOP, on_stop },
 		{ SUBJECT_AGENT_RESUME, on_resume },
 		{ SUBJECT_AGENT_REMOVE, on_remove },
+		{ SUBJECT_AGENT_TAKEOVER, on_takeover },
+		{ SUBJECT_AGENT_PROJECT, project_serve },
 		{ SUBJECT_AGENT_FENCE, on_fence },
 		{ SUBJECT_AGENT_LIST, on_list },
 		{ SUBJECT_AGENT_LOGS, on_logs },

@@ -9,6 +9,7 @@
 #include "leased/sharing.h"
 
 #include "lib/daemon/health.h"
+#include "lib/model/takeover.h"
 
 static int check_manifest(const struct deploy_request *request, struct failure *failure)
 {
@@ -103,12 +104,16 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		capture_request_free(steal(request->capture));
 	if (check != check_branch && check != check_recovery)
 		lineage_free(steal(request->lineage));
-	if (check != check_recovery) {
-		pairs_free(&request->references);
-		pairs_free(&request->hostnames);
-	}
-	if (check != check_manifest)
+	if (check != check_manifest) {
 		strv_free(steal(request->pull));
+		takeover_free(steal(request->takeover));
+	}
+	if (check != check_recovery)
+		pairs_free(&request->references);
+	if (check != check_recovery && !request->takeover)
+		pairs_free(&request->hostnames);
+	if (request->takeover)
+		verb = VERB_TAKEOVER;
 	if (request->change && !streq(verb, VERB_VOLUME_IMPORT))
 		capture_free(steal(request->change->snapshot));
 	if (check != check_failover)
@@ -137,8 +142,8 @@ static void on_deploy(struct bus_call *call, void *request, void *userdata)
 	struct deploy_request *asked = request;
 
 	/* These verbs select what a rollout does, so they belong to their own subjects. */
-	char *reserved[] = { "rollback",    "sweep",	   VERB_RESTORE, VERB_RECOVER,
-			     VERB_FAILOVER, VERB_SNAPSHOT, NULL };
+	char *reserved[] = { "rollback",    "sweep",	   VERB_RESTORE,  VERB_RECOVER,
+			     VERB_FAILOVER, VERB_SNAPSHOT, VERB_TAKEOVER, NULL };
 
 	execute(userdata, call, asked, strv_contains(reserved, asked->verb) ? "deploy" : NULL,
 		check_manifest);

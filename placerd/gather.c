@@ -56,6 +56,7 @@ static void answer(struct gathering *g)
 		.references = &g->request->references,
 		.pull = g->request->pull,
 		.failover = g->request->failover,
+		.takeover = g->request->takeover,
 		.head = own ? own->head : NULL,
 		.entry = own ? own->stamp->sequence : 0,
 		.sequence = own && own->head->revision

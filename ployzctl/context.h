@@ -8,6 +8,7 @@
 #ifndef PLOYZ_PLOYZCTL_CONTEXT_H
 #define PLOYZ_PLOYZCTL_CONTEXT_H
 
+#include "lib/model/machine.h"
 #include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
@@ -47,6 +48,12 @@ int context_save(const char *name, const struct context *context, struct failure
 /* Appends the options with which a child reaches this command's cluster with its rights, also after
  * a later `context use`. Returns 0, or an exit code after printing an error. */
 int context_pin(const struct global_options *options, char ***argv);
+
+/* --- access/context-hosts.c; both functions warn if they cannot change the file */
+/* Adds the host unless it is listed, and a comment that names its machine. */
+void context_add_machine(const char *path, const char *host, const char *machine);
+/* Removes the hosts of a machine from the session's context, unless none would be left. */
+void context_remove_machine(const struct ployzctl *ctl, const struct member *machine);
 
 /* --- ssh.c */
 struct ssh {

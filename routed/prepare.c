@@ -121,7 +121,7 @@ static int write_when_changed(struct routed *routed, const char *path, char *tex
 static struct render render_of(const struct routed *routed)
 {
 	return (struct render){
-		.http = routed->config->gateway_http,
+		.http = routed->waits ? NULL : routed->config->gateway_http,
 		.https = routed->table->https ? routed->https : NULL,
 		.list = routed->keys.list_path,
 		.address = routed->config->gateway_address,
@@ -340,7 +340,7 @@ static char *https_error(const struct routed *routed)
 /* Returns the addresses that the table needs, as ADDRESS:PORT. The caller owns the list. */
 static char **all_binds(const struct routed *routed, bool https)
 {
-	char **binds = strv_copy(routed->config->gateway_http);
+	char **binds = routed->waits ? NULL : strv_copy(routed->config->gateway_http);
 
 	for (char **bind = routed->https; bind && *bind && https; bind++)
 		strv_push(&binds, xstrdup(*bind));
@@ -468,11 +468,46 @@ void prepare_options(struct routed *routed)
 		free(map_put(&routed->table->entries, KEY_UNREADY, xstrdup("1")));
 }
 
+/* Returns why HAProxy cannot listen at an HTTP address, or NULL; owned by the caller. */
+static char *check_http(const struct routed *routed, const char *bind)
+{
+	_cleanup_free_ char *host = NULL;
+	int64_t port = 0;
+	int r = render_bind_parse(bind, &host, &port);
+
+	if (r == 0 && !holds_port(&routed->actual, strrchr(bind, ':') + 1))
+		r = routed->table->taking_over ? -EADDRINUSE : try_listen(routed, host, port);
+	return r < 0 ? xasprintf("cannot listen for HTTP on %s: %s", bind, strerror(-r)) : NULL;
+}
+
+static char *http_error(const struct routed *routed)
+{
+	char *error = NULL;
+
+	for (char **bind = routed->config->gateway_http; !error && bind && *bind; bind++)
+		error = check_http(routed, *bind);
+	return error;
+}
+
+/* A free port is not enough, because the containers that have it may be restarting. */
+static void check_waiting(struct routed *routed)
+{
+	bool is_needed = false;
+
+	for (size_t i = 0; i < routed->table->n_routes; i++)
+		is_needed |= routed->table->routes[i].kind != KIND_TCP;
+	free(routed->http_error);
+	routed->http_error = is_needed ? http_error(routed) : NULL;
+	routed->waits = !is_needed || routed->http_error;
+}
+
 /* HAProxy refuses its whole configuration if even one port cannot be bound. */
 void prepare_check_listens(struct routed *routed)
 {
 	struct map errors = MAP_INIT;
 
+	if (routed->config->gateway_wait)
+		check_waiting(routed);
 	free(routed->ipv6_error);
 	routed->ipv6_error = ipv6_error(routed);
 	for (size_t i = 0; i < routed->table->n_routes; i++) {
@@ -505,6 +540,10 @@ void prepare_check_listens(struct routed *routed)
 
 bool prepare_listen_is_free(const struct routed *routed)
 {
+	_cleanup_free_ char *error = routed->http_error ? http_error(routed) : NULL;
+
+	if (routed->http_error && !error)
+		return true;
 	for (struct map_item *i = NULL; (i = map_next(&routed->listen_errors, i));) {
 		int64_t port;
 
@@ -567,8 +606,9 @@ int prepare_files(struct routed *routed)
 	int r;
 
 	routed->table = prepare_saved(config, NULL);
+	routed->waits = config->gateway_wait && !routed->table->n_routes;
 	if (!master_answers(routed->master)) {
-		r = check_binds(config);
+		r = config->gateway_wait ? 0 : check_binds(config);
 		if (r < 0)
 			return r;
 		prepare_check_listens(routed);

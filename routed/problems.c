@@ -8,6 +8,8 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 
 	if (route->error)
 		return xstrdup(route->error);
+	if (routed->http_error && route->kind != KIND_TCP)
+		return xstrdup(routed->http_error);
 	/* HAProxy cannot add backends or listen on new ports without a reload. */
 	if (routed->known && routed->reload_error && name &&
 	    !diff_can_serve(routed->table, &routed->actual, route))
@@ -130,6 +132,11 @@ static void check_proxy(const struct routed *routed, struct problem_list *list)
 		problem_raise(list, PROBLEM_HTTPS_UNAVAILABLE, NULL,
 			      next_step_new("free the port, or set `gateway-https`"), "%s",
 			      routed->keys.offers.https_error);
+	if (routed->http_error)
+		problem_raise(
+			list, PROBLEM_HTTP_UNAVAILABLE, NULL,
+			next_step_new("deploy the Compose project that has the port, or stop it"),
+			"%s", routed->http_error);
 	if (routed->ipv6_error)
 		problem_raise(list, PROBLEM_IPV6_UNAVAILABLE, NULL,
 			      next_step_new("free the port, or change `gateway-ipv6`"), "%s",

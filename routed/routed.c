@@ -39,6 +39,8 @@ static const struct config_row rows[] = {
 	  0 },
 	{ "gateway-proxy-protocol", CONFIG_BOOL, offsetof(struct routed_config, proxy_protocol),
 	  NULL, NULL, "require the PROXY protocol from the trusted load balancers", 0, 0 },
+	{ "gateway-wait", CONFIG_BOOL, offsetof(struct routed_config, gateway_wait), NULL, NULL,
+	  "open the HTTP ports only when a route needs them, and they are free", 0, 0 },
 	{ "pool", CONFIG_INT, offsetof(struct routed_config, pool), "512", "N",
 	  "number of HTTP services that can be routed without a reload", 1, 10000 },
 	CONFIG_END,
@@ -148,6 +150,7 @@ void routed_free(struct routed *routed)
 	strv_free(routed->https);
 	strv_free(routed->trust);
 	strv_free(routed->unlimited);
+	free(routed->http_error);
 	strv_free(routed->proxied);
 	free(routed->taken);
 	free(routed->socket);

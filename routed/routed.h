@@ -47,12 +47,13 @@ struct routed_config {
 	char *gateway_address; /* --gateway-address: where tcp routes listen */
 	char *gateway_ipv6;    /* --gateway-ipv6: see render_ipv6_bind(); or NULL */
 	char **trust;	       /* --gateway-trust: trusted load balancers */
-	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
-	int64_t connections;   /* --gateway-connections: limit per namespace and address */
-	int64_t pool;	       /* --pool: number of predeclared HTTP backends */
-	bool proxy_protocol;   /* --gateway-proxy-protocol */
-	bool access_log;       /* --gateway-access-log */
-	bool passthrough;      /* --gateway-passthrough */
+	bool gateway_wait;
+	int64_t head;	     /* --gateway-head: maximum size of request headers, bytes */
+	int64_t connections; /* --gateway-connections: limit per namespace and address */
+	int64_t pool;	     /* --pool: number of predeclared HTTP backends */
+	bool proxy_protocol; /* --gateway-proxy-protocol */
+	bool access_log;     /* --gateway-access-log */
+	bool passthrough;    /* --gateway-passthrough */
 };
 
 /* --- sync.c */
@@ -100,6 +101,8 @@ struct routed {
 	char **https;	  /* HTTPS listen addresses */
 	char **trust;	  /* the trusted proxies of this machine and of the cluster */
 	char **unlimited; /* as in struct render */
+	bool waits;	  /* with --gateway-wait: the HTTP ports are left to other programs */
+	char *http_error; /* why they are, although a route needs them; or NULL */
 	char **proxied;	  /* those of them that use the PROXY protocol */
 	const char *ipv6; /* --gateway-ipv6, unless the kernel lacks IPv6 */
 	char *ipv6_error; /* why it is not used, or NULL */

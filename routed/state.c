@@ -3,6 +3,8 @@
  */
 #include "routed/table.h"
 
+#include "lib/model/takeover.h"
+
 static enum gateway_state state_of(const struct view *view, const struct member *self)
 {
 	const struct view_item *item = self->region ? map_get(&view->regions, self->region) : NULL;
@@ -38,6 +40,11 @@ void state_apply(struct table *table, const struct view *view, const char *machi
 	/* The visitors have nowhere else to go. */
 	if (table->state == GATEWAY_DRAINING && !is_any_ready(view))
 		table->state = GATEWAY_READY;
+	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
+		const struct head *head = ((const struct view_item *)i->value)->object;
+
+		table->taking_over |= head && head->open && streq(head->open->verb, VERB_TAKEOVER);
+	}
 	if (trust)
 		table->trust = codec_copy(&route_trust_schema, trust->object);
 }

@@ -144,6 +144,8 @@ struct table {
 	char **closed, **closed_tls;
 	int state;		   /* enum gateway_state */
 	struct route_trust *trust; /* of the cluster, or NULL */
+	bool taking_over; /* a deploy may have to give the ports back to a Compose project; not
+			     saved */
 	/* options_apply() sets the remaining fields, which are not saved. */
 	struct map entries;	 /* key → value: the map's entries besides the routes */
 	bool https, passthrough; /* what HAProxy must listen for */

@@ -1,7 +1,7 @@
 /* Settle: reads the heads of the namespaces that have volumes on this machine, and executes the
  * decisions of settling.c. No command follows a commit, so only a head ends a move. */
 #include "agentd/agentd.h"
-#include "agentd/deploy/deploy.h"
+#include "agentd/deploy/takeover.h"
 
 #define ATTACH_USEC (2 * 1000000ull) /* interval and timeout of the requests to leased */
 /* A copy is reported as a problem when it has been unsettled for this long without a lock. */
@@ -93,6 +93,14 @@ static bool is_abandoned(const struct agentd *agentd, const struct volume_copy *
 	       !locks_held(locks_get(&agentd->locks, copy->ns), copy->deploy, boot_now_usec());
 }
 
+static bool has_abandoned_takeover(const struct agentd *agentd, const char *ns)
+{
+	const struct agent_command *command = takeover_pending(agentd, ns);
+
+	return command &&
+	       !locks_held(locks_get(&agentd->locks, ns), command->deploy, boot_now_usec());
+}
+
 void settle_unlocked(struct settle *settle)
 {
 	const struct map_item *cursor = NULL;
@@ -102,6 +110,10 @@ void settle_unlocked(struct settle *settle)
 		if (is_abandoned(settle->agentd, &record->copy) &&
 		    !map_get(&settle->pending, record->copy.ns))
 			poll_head(settle, record->copy.ns);
+	for (struct map_item *i = NULL; (i = map_next(&settle->agentd->takeovers->stopped, i));)
+		if (has_abandoned_takeover(settle->agentd, i->key) &&
+		    !map_get(&settle->pending, i->key))
+			poll_head(settle, i->key);
 }
 
 void settle_refresh(struct settle *settle, const char *ns)
@@ -283,6 +295,22 @@ static bool judge_instances(struct settle *settle, const struct head_seen *seen)
 	return any_fenced;
 }
 
+static void settle_takeover(const struct settle *settle, const struct head_seen *seen)
+{
+	const struct agent_command *command = takeover_pending(settle->agentd, seen->ns);
+	struct pending *pending = map_get(&settle->pending, seen->ns);
+	const struct settling_input input = { .head = seen->head,
+					      .sequence = seen->sequence,
+					      .failed = pending ? pending->failed : NULL };
+	const enum settlement settlement =
+		command && seen->known ? settling_takeover(command, &input) : SETTLING_WAIT;
+
+	if (settlement != SETTLING_WAIT)
+		takeover_settle(settle->agentd, seen->ns, settlement);
+	else if (command && pending && has_abandoned_takeover(settle->agentd, seen->ns))
+		attach(pending, command->deploy);
+}
+
 void settle_head(struct settle *settle, const struct head_seen *seen)
 {
 	struct agentd *agentd = settle->agentd;
@@ -302,6 +330,8 @@ void settle_head(struct settle *settle, const struct head_seen *seen)
 		again |= !execute(settle, records[i]) && abandoned;
 	}
 	free(records);
+	settle_takeover(settle, seen);
+	again |= has_abandoned_takeover(agentd, seen->ns);
 	if (judge_instances(settle, seen))
 		attach(keep_polling(settle, seen->ns), seen->head->open->deploy);
 	else if (!again)
@@ -371,4 +401,5 @@ void settle_check(const struct settle *settle, struct problem_list *list)
 			add_problem(settle, record, list);
 		}
 	}
+	takeover_check(agentd, list);
 }

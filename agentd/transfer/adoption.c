@@ -110,6 +110,15 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	creation_start(transfer, volumes, error, on_created);
 }
 
+static void on_listed_for_path(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	transfer->inventory = NULL;
+	transfer->source = xstrdup(transfer->order->source);
+	creation_start(transfer, volumes, error, on_created);
+}
+
 static void on_copy_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
@@ -143,6 +152,8 @@ static inventory_fn first_step(const struct volume_order *order)
 		return promotion_start;
 	if (order->input)
 		return on_room_listed;
+	if (order->source && *order->source == '/')
+		return on_listed_for_path;
 	return order->source ? on_source_listed : on_copy_listed;
 }
 

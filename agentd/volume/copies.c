@@ -40,7 +40,7 @@ static void record_free(void *record)
 
 static char *name_of(const char *ns, const char *volume, int64_t generation)
 {
-	return xasprintf(PREFIX ".%s.%s.%lld." SUFFIX, ns, volume, (long long)generation);
+	return xasprintf(VOLUME_STATE_FILE, ns, volume, (long long)generation);
 }
 
 static struct copy_record *record_new(const char *ns, const char *volume, int64_t generation,

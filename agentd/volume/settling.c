@@ -169,3 +169,16 @@ enum settlement settling_decide(const struct copy_record *record,
 	}
 	return settlements[named][kind][outcome];
 }
+
+enum settlement settling_takeover(const struct agent_command *command,
+				  const struct settling_input *input)
+{
+	static const enum settlement results[OUTCOME_COUNT] = { WAIT, DOUBT, DISCARD, LIVE, DOUBT };
+	const struct copy_record record = { .copy = { .deploy = command->deploy,
+						      .opened = command->opened },
+					    .store = command->generation };
+
+	return input->head && input->head->n_services && input->sequence > (uint64_t)command->opened
+		       ? LIVE
+		       : results[outcome_of(&record, input)];
+}

@@ -70,6 +70,9 @@ enum settlement {
 /* Decides the next state of a copy that is receiving, confirmed or sealed. */
 enum settlement settling_decide(const struct copy_record *record,
 				const struct settling_input *input);
+/* Decides the same for a takeover: it is live after the commit, and discarded after a failure. */
+enum settlement settling_takeover(const struct agent_command *command,
+				  const struct settling_input *input);
 
 /* --- copies.c: the states of the copies that are not live. Every change is synced to disk before
  * the function returns, and invalidates the copy's borrowed record. Functions that return an int

@@ -6,21 +6,16 @@ static bool needs_command(const struct rollout *r, const struct plan_volume *vol
 {
 	const struct participant *p = rollout_participant(r, volume->machine);
 
-	return volume->driver == VOLUME_BTRFS && !volume->from && !volume->fill && p && p->locked &&
+	return volume->driver == VOLUME_BTRFS && !volume->from && !volume->fill &&
+	       !volume->source && p && p->locked &&
 	       volumes_use(r, volume->name, volume->machine) != VOLUME_UNUSED;
 }
 
-static enum phase_result provide(struct rollout *r, const struct plan_volume *volume)
+enum phase_result phase_provide_step(struct rollout *r, const char *machine,
+				     enum subject_id subject, struct agent_command *order)
 {
-	struct rpc *rpc = &rollout_participant(r, volume->machine)->rpc;
+	struct rpc *rpc = &rollout_participant(r, machine)->rpc;
 	const struct volume_step *step = rpc->answer;
-	struct volume_order order = {
-		.volume = volume->name,
-		.generation = volume->generation,
-		.driver = VOLUME_BTRFS,
-		.quota = volumes_quota(r, volume->name),
-		.create = volume->new_ || volume->uncommitted,
-	};
 
 	if (rpc_verdict(rpc, r->now_usec, NO_ANSWER_USEC) == VERDICT_ERROR)
 		return rollout_rpc_error(r, rpc);
@@ -32,10 +27,23 @@ static enum phase_result provide(struct rollout *r, const struct plan_volume *vo
 	}
 	if (rpc_is_due(rpc, r->now_usec, r->copy_ended)) {
 		r->copy_ended = false;
-		rollout_command(r, &order.command);
-		rpc_ask(r, rpc, SUBJECT_COPY_PROVIDE, volume->machine, &order, AGENT_USEC);
+		rollout_command(r, order);
+		rpc_ask(r, rpc, subject, machine, order, AGENT_USEC);
 	}
 	return PHASE_WAIT;
+}
+
+static enum phase_result provide(struct rollout *r, const struct plan_volume *volume)
+{
+	struct volume_order order = {
+		.volume = volume->name,
+		.generation = volume->generation,
+		.driver = VOLUME_BTRFS,
+		.quota = volumes_quota(r, volume->name),
+		.create = volume->new_ || volume->uncommitted,
+	};
+
+	return phase_provide_step(r, volume->machine, SUBJECT_COPY_PROVIDE, &order.command);
 }
 
 enum phase_result phase_provide_start(struct rollout *r)

@@ -67,6 +67,8 @@ PHASE(phase_keep);
 PHASE(phase_seal);
 PHASE(phase_transfer);
 PHASE(phase_digest);
+PHASE(phase_takeover);
+PHASE(phase_stopped);
 PHASE(phase_start);
 PHASE(phase_compare);
 PHASE(phase_manifest);
@@ -81,11 +83,16 @@ PHASE(phase_abort);
 PHASE(phase_unseal);
 PHASE(phase_resume);
 PHASE(phase_discard);
+PHASE(phase_return);
 PHASE(phase_close);
 PHASE(phase_unlock);
 PHASE(phase_release);
 PHASE(phase_end);
 #undef PHASE
+
+/* Repeats the request that begins with `order`, until its struct volume_step is final. */
+enum phase_result phase_provide_step(struct rollout *r, const char *machine,
+				     enum subject_id subject, struct agent_command *order);
 
 /* Each sends the first requests of its phase from an earlier one; see leased/rollout/ahead.h. */
 void phase_secrets_ahead(struct rollout *r);

@@ -86,7 +86,8 @@ static char *choose_hostname(const struct rollout *r, const struct candidate *c,
 
 static void ask_start(struct rollout *r, struct candidate *c)
 {
-	_cleanup_(pairs_free) struct pairs generations = moves_generations(r, c->service);
+	_cleanup_(pairs_free) struct pairs generations =
+		moves_generations(r, c->service, c->slot->machine);
 	_cleanup_(strv_freep) char **new_volumes = NULL;
 	size_t n_volumes;
 	_cleanup_free_ struct volume *volumes =

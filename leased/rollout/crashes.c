@@ -5,6 +5,8 @@
  * requests would fail meanwhile. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/takeover.h"
+
 /* A gateway holds a request for 30 s. The rest of that time is for resuming the old instance. */
 #define PAUSE_BUDGET_USEC (12 * 1000000ull)
 #define SECOND_ATTEMPT_USEC (22 * 1000000ull)
@@ -20,8 +22,8 @@ static bool has_start_period(const struct candidate *c)
 	return ready && ready->start_period && !ready->fail_fast;
 }
 
-/* Returns for how long a running old instance has been out of service, or 0. During a pause, only
- * those with clients count. */
+/* Returns for how long a running old instance or Compose project has been out of service, or 0.
+ * During a pause, only those with clients count. */
 static uint64_t outage_usec(const struct rollout *r)
 {
 	const bool paused = ordering_is_paused(r);
@@ -30,6 +32,9 @@ static uint64_t outage_usec(const struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
+		if (c->started && r->originals == ORIGINALS_STOPPED &&
+		    takeover_running(r->request->takeover))
+			longest = MAX2(longest, r->now_usec - c->start_usec);
 		if (!c->old_stopped || !c->old_runs || c->old_finished || (paused && c->quiet))
 			continue;
 		/* The other services have not paused while a slow one was stopping. */

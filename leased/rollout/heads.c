@@ -279,6 +279,23 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 	}
 }
 
+static void add_taken_volumes(const struct rollout *rollout, struct head *head)
+{
+	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
+		const struct plan_volume *planned = &rollout->plan->volumes[i];
+		struct head_volume *volume =
+			planned->source ? array_add(head->volumes, head->n_volumes) : NULL;
+
+		if (!volume)
+			continue;
+		*volume = (struct head_volume){ .name = xstrdup(planned->name),
+						.machine = xstrdup(planned->machine),
+						.driver = planned->driver,
+						.generation = planned->generation };
+		descent_add_gap(volume, 0, rollout->lease.epoch);
+	}
+}
+
 /* A volume stays in the head even after the service that mounted it is removed. */
 static void add_volumes(const struct rollout *rollout, struct head *head)
 {
@@ -292,6 +309,7 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 				array_add(head->uncommitted, head->n_uncommitted),
 				&last->uncommitted[i]);
 	add_new_volumes(rollout, head);
+	add_taken_volumes(rollout, head);
 	move_volumes(rollout, head);
 	commit_volumes(rollout, head);
 	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {

@@ -115,7 +115,8 @@ bool moves_concern(const struct rollout *r, const struct service *service)
 }
 
 /* The head names the new generations only after the commit. */
-struct pairs moves_generations(const struct rollout *r, const struct service *service)
+struct pairs moves_generations(const struct rollout *r, const struct service *service,
+			       const char *machine)
 {
 	struct pairs generations = { NULL, 0 };
 
@@ -128,6 +129,14 @@ struct pairs moves_generations(const struct rollout *r, const struct service *se
 			continue;
 		number = xasprintf("%lld", (long long)move->sides[SIDE_TARGET].generation);
 		pairs_add(&generations, name, number);
+	}
+	for (size_t i = 0; i < r->plan->n_volumes; i++) {
+		const struct plan_volume *taken = &r->plan->volumes[i];
+		_cleanup_free_ char *number = xasprintf("%lld", (long long)taken->generation);
+
+		if (taken->source && streq(taken->machine, machine) &&
+		    service_mounts(service, taken->name))
+			pairs_add(&generations, taken->name, number);
 	}
 	return generations;
 }

@@ -83,7 +83,8 @@ const struct move *move_of(const struct rollout *rollout, const char *volume);
 /* Whether the service, which may be NULL, mounts a volume that gets a new copy. */
 bool moves_concern(const struct rollout *rollout, const struct service *service);
 /* Returns the generations of those copies, for a request to agentd. The caller owns them. */
-struct pairs moves_generations(const struct rollout *rollout, const struct service *service);
+struct pairs moves_generations(const struct rollout *rollout, const struct service *service,
+			       const char *machine);
 /* Polls every move with `poll`. Returns PHASE_DONE if all are done, or the first failure. */
 enum phase_result moves_poll(struct rollout *rollout,
 			     enum phase_result (*poll)(struct rollout *rollout, struct move *move));

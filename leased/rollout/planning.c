@@ -6,6 +6,7 @@
 #include "lib/model/refit.h"
 #include "lib/model/approval.h"
 #include "lib/model/derived.h"
+#include "lib/model/takeover.h"
 
 /* The result borrows from the rollout. */
 static struct plan_request request_for(const struct rollout *r, uint64_t head)
@@ -20,6 +21,7 @@ static struct plan_request request_for(const struct rollout *r, uint64_t head)
 		.references = r->request->references,
 		.pull = r->request->pull,
 		.failover = r->request->failover,
+		.takeover = r->request->takeover,
 		.relocation = r->request->relocation,
 		.fills = lineage ? lineage->volumes : r->request->fills,
 		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,
@@ -153,6 +155,17 @@ void planning_clear(struct rollout *r)
 	moves_clear(r);
 }
 
+/* Each attempt copies to a new generation, which only its commit records. */
+static void take_sources(struct rollout *r)
+{
+	need(r, r->request->takeover->machine);
+	for (size_t i = 0; i < r->plan->n_volumes; i++)
+		if (r->plan->volumes[i].source) {
+			r->plan->volumes[i].new_ = false;
+			r->plan->volumes[i].generation = r->lease.epoch + 1;
+		}
+}
+
 void planning_take(struct rollout *r)
 {
 	planning_clear(r);
@@ -168,6 +181,8 @@ void planning_take(struct rollout *r)
 		need(r, c->slot->stays && c->action == SLOT_KEEP ? NULL : c->slot->machine);
 		need(r, c->slot->from);
 	}
+	if (r->request->takeover)
+		take_sources(r);
 	moves_take(r);
 	for (size_t i = 0; i < r->n_moves; i++)
 		for (enum side side = SIDE_SOURCE; side < SIDES; side++)

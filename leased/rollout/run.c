@@ -51,7 +51,8 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 static void ask(struct rollout *r, struct run *run)
 {
 	const struct candidate *c = run->where;
-	_cleanup_(pairs_free) struct pairs generations = moves_generations(r, c->service);
+	_cleanup_(pairs_free) struct pairs generations =
+		moves_generations(r, c->service, c->slot->machine);
 	_cleanup_(strv_freep) char **new_volumes = NULL;
 	size_t n_volumes;
 	_cleanup_free_ struct volume *volumes =

@@ -164,10 +164,12 @@ enum phase {
 	PHASE_SEAL,	/* stop the services whose copies are replaced, and seal those */
 	PHASE_TRANSFER, /* send the final pass */
 	PHASE_DIGEST,	/* have both machines confirm each volume */
+	PHASE_TAKEOVER, /* stop a Compose project, and copy its data */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
 	PHASE_COMPARE,	/* test the pages of the kept services that use a new instance */
 	PHASE_MANIFEST, /* store the release that the commit refers to */
 	PHASE_EVIDENCE, /* store the record of each move */
+	PHASE_STOPPED,	/* check that the Compose project has stayed stopped */
 	PHASE_QUERY,	/* check every candidate once more */
 	PHASE_COMMIT,	/* a failover first checks once more that its source is lost */
 	PHASE_CONFIRM,	/* wait until gateways and resolvers have applied the commit */
@@ -178,6 +180,7 @@ enum phase {
 	PHASE_UNSEAL,	/* release the volumes that were to be moved */
 	PHASE_RESUME,	/* resume the instances that were stopped for the candidates */
 	PHASE_DISCARD,	/* remove their new copies */
+	PHASE_RETURN,	/* start the Compose project again */
 	PHASE_CLOSE,	/* append the entry that closes an uncommitted deploy */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
@@ -311,7 +314,8 @@ struct rollout {
 	const char *self; /* this machine's id; borrowed */
 	struct deploy_request *request;
 	struct operator_record *signer; /* of the request, or NULL */
-	const char *ns;			/* borrowed from the request */
+	enum { ORIGINALS_RUN, ORIGINALS_STOPPING, ORIGINALS_STOPPED } originals; /* of a takeover */
+	const char *ns;		   /* borrowed from the request */
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */

@@ -182,6 +182,11 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	if (operator_only_reads(record) && subject == SUBJECT_IMAGE_LIST)
 		return check_listed(record, subject, (char *const[]){ EVERY_NAMESPACE, NULL },
 				    failure);
+	/* A takeover can stop any container of the machine, and copy any of its directories. */
+	if (subject == SUBJECT_DEPLOY && ((const struct deploy_request *)request)->takeover &&
+	    !(record->cluster && record->system))
+		return refuse(record, subject,
+			      "the cluster and namespace system, which a takeover needs", failure);
 	switch (subjects[subject].scope) {
 	case SCOPE_ANY:
 		return 0;

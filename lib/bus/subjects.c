@@ -31,6 +31,7 @@
 #include "lib/model/schedule.h"
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
+#include "lib/model/takeover.h"
 #include "lib/model/tls.h"
 #include "lib/model/traffic.h"
 #include "lib/model/trust.h"

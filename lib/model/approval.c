@@ -42,6 +42,11 @@ char *approval_digest(const struct plan *plan)
 		json_array_append_new(rows, slot_row(&plan->slots[i]));
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		json_array_append_new(rows, volume_row(&plan->volumes[i]));
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (plan->volumes[i].source)
+			json_array_append_new(rows, json_pack("[s, s, s]", "source",
+							      plan->volumes[i].name,
+							      plan->volumes[i].source));
 	for (size_t i = 0; i < plan->n_routes; i++)
 		json_array_append_new(rows, json_pack("[s, s, s?, s]", "route", plan->routes[i].key,
 						      plan->routes[i].service,

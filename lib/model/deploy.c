@@ -3,6 +3,7 @@
 
 #include "lib/model/approval.h"
 #include "lib/model/derived.h"
+#include "lib/model/takeover.h"
 
 const char *const deploy_phase_names[] = {
 	[DEPLOY_PLANNING] = "planning",
@@ -283,6 +284,8 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "for a recovery: host name of each SERVICE.SLOT"),
 	FIELD(struct deploy_request, pull, CODEC_STRV,
 	      .note = "services whose images are pulled again"),
+	FIELD(struct deploy_request, takeover, CODEC_POINTER, .schema = &takeover_schema,
+	      .note = "the Compose project that a first deploy replaces"),
 	FIELD(struct deploy_request, failover, CODEC_POINTER, .schema = &failover_terms_schema),
 	FIELD(struct deploy_request, no_port_check, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a new instance need not answer as the old one does"),

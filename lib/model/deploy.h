@@ -191,6 +191,7 @@ struct deploy_request {
 	char **pull;		 /* as in struct plan_request */
 	bool no_port_check;	 /* a new instance need not answer as the old one does */
 	struct failover_terms *failover; /* failover only */
+	struct takeover *takeover;	 /* deploy only */
 };
 DEFINE_MODEL(deploy_request);
 static inline bool request_yields(const struct deploy_request *request)

@@ -7,6 +7,7 @@
 #include "lib/model/derived.h"
 #include "lib/model/assumption.h"
 #include "lib/model/registry.h"
+#include "lib/model/takeover.h"
 
 const char *const slot_action_names[] = {
 	[SLOT_KEEP] = "keep",
@@ -221,6 +222,8 @@ static const struct codec_field plan_volume_fields[] = {
 		  .note = "the deploy creates the volume on this machine"),
 	FIELD(struct plan_volume, uncommitted, CODEC_STRING,
 	      .note = "deploy that left the volume without committing"),
+	FIELD(struct plan_volume, source, CODEC_STRING,
+	      .note = "the engine volume or path of a Compose project whose data it gets"),
 	FIELD(struct plan_volume, from, CODEC_NAME,
 	      .note = "machine from which the deploy moves the volume"),
 	FIELD(struct plan_volume, from_lost, CODEC_BOOL, .flags = CODEC_OMIT,
@@ -403,6 +406,7 @@ static const struct codec_field plan_request_fields[] = {
 	      .note = "for the preview of a restore: what it does before the deploy"),
 	FIELD(struct plan_request, pull, CODEC_STRV,
 	      .note = "services whose images are pulled again"),
+	FIELD(struct plan_request, takeover, CODEC_POINTER, .schema = &takeover_schema),
 	FIELD(struct plan_request, failover, CODEC_POINTER, .schema = &failover_terms_schema),
 	FIELD_END,
 };

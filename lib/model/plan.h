@@ -127,6 +127,7 @@ struct plan_volume {
 	bool from_lost;	 /* that machine is unavailable */
 	int from_driver; /* enum volume_driver; VOLUME_AUTO: the same as `driver` */
 	struct fill *fill;
+	char *source;  /* in a takeover: the engine volume or the path whose data it gets */
 	bool snapshot; /* the deploy takes a snapshot before it starts anything */
 };
 /* The image that all instances of a service run, and a source for it. A service has further rows
@@ -248,6 +249,7 @@ struct plan_request {
 	struct assumptions *assumed;	 /* for the preview of a restore; otherwise NULL */
 	char **pull;			 /* the services that are treated as with `pull: always` */
 	struct failover_terms *failover; /* NULL for other deploys */
+	struct takeover *takeover;	 /* likewise */
 };
 DEFINE_MODEL(plan_request);
 

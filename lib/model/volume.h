@@ -136,7 +136,7 @@ struct volume_order {
 	struct agent_command command;
 	char *volume;
 	int64_t generation;
-	/* For adopt: the engine volume whose data becomes this copy; NULL: the copy exists. */
+	/* For adopt: the engine volume or absolute path that is copied; NULL: the copy exists. */
 	char *source;
 	/* The namespace of a copy that the deploy only reads. For clone, it is that of `basis`. */
 	char *origin;
@@ -297,6 +297,8 @@ bool volume_copy_is_complete(const struct volume_copy *copy);
 char *volume_record_key(const char *ns, const struct head_volume *record);
 /* Whether Docker and Podman accept this name for a volume. */
 bool volume_engine_name_valid(const char *name);
+/* agentd has this file, for a namespace, a volume and a generation, unless that copy is live. */
+#define VOLUME_STATE_FILE "copy.%s.%s.%lld.json"
 /* Sets `why` to the reason and the next step for a volume that a committed service mounts, and
  * returns a negative errno. */
 int volume_refuse_mounted(const char *ns, const char *service, const char *machine,

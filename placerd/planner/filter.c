@@ -4,6 +4,7 @@
 
 #include "lib/base/address.h"
 #include "lib/model/assumption.h"
+#include "lib/model/takeover.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 
@@ -144,11 +145,27 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 	return xasprintf("its architecture is %s, not %s", arch ? arch : "unknown", wanted);
 }
 
+/* The host paths and the published ports of a Compose project are those of its machine. */
+static bool leaves_project(const struct placing *placing, const struct host *host)
+{
+	const struct takeover *takeover = placing->planning->input->takeover;
+	const struct service *service = placing->service;
+	bool stays = service->n_publish || service->host_network;
+
+	for (size_t i = 0; i < service->n_mounts; i++)
+		stays |= !service->mounts[i].tmpfs;
+	return takeover && stays && service->replicas != REPLICAS_GLOBAL &&
+	       !streq(takeover->machine, host->view->member->id);
+}
+
 static char *by_volume(const struct placing *placing, const struct host *host)
 {
 	char *why =
 		placing->with_volumes ? NULL : volume_elsewhere(placing, host->view->member->id);
 
+	if (!why && leaves_project(placing, host))
+		return xasprintf("the Compose project is on machine %s",
+				 placing->planning->input->takeover->machine);
 	if (!why && !host->view->probe->btrfs && volume_needs_pool(placing))
 		return xstrdup("it has no pool for the driver btrfs");
 	return why;
@@ -270,7 +287,8 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
 		const struct host_port *taken = &probe->host_ports[i];
 
-		if (!taken->owner && host_ports_overlap(taken, wanted))
+		if (!taken->owner && host_ports_overlap(taken, wanted) &&
+		    !takeover_frees(placing->planning->input->takeover, probe->machine, taken))
 			return xstrdup("a program outside the cluster");
 	}
 	return NULL;

@@ -48,8 +48,9 @@ struct plan_input {
 	const struct offsite_state *offsite; /* this field and the next: see struct salvage */
 	bool offsite_unknown;
 	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
-	char *const *pull; /* this field and the next are those of struct plan_request */
+	char *const *pull; /* the last three fields are those of struct plan_request */
 	const struct failover_terms *failover;
+	const struct takeover *takeover;
 };
 
 /* A machine and its remaining capacity while the plan is being made. */
@@ -58,11 +59,10 @@ struct host {
 	const struct region *region; /* NULL (unrestricted) if the region has no record */
 	int64_t memory_left;	     /* bytes; negative if the machine is overcommitted */
 	double cpus_left;
-	int64_t addresses_left; /* on the containers' network */
-	size_t instances;	/* instances that run or will run on it */
-	size_t zone;		/* index of the first host of the same zone */
-	size_t on_machine;	/* slots of the current service on this machine */
-	size_t in_zone;		/* the service's slots in the zone; set on the zone's first host */
+	int64_t addresses_left;	    /* on the containers' network */
+	size_t instances;	    /* instances that run or will run on it */
+	size_t zone;		    /* index of the first host of the same zone */
+	size_t on_machine, in_zone; /* slots of the current service; the zone's are on `zone` */
 	/* Host ports claimed by planned slots and, until the commit, by removed slots. Each entry
 	 * owns its `owner` but borrows its `address`. */
 	struct host_port *claims;

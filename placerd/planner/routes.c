@@ -2,6 +2,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
+#include "lib/model/takeover.h"
 
 static void add_listens(struct planning *planning, const struct head *head)
 {
@@ -72,7 +73,8 @@ static bool was_claimed(const struct plan_input *input, const char *key)
 
 /* Describes the program that listens on this port at the machine's gateway address, or returns
  * NULL. The caller owns the string. */
-static char *listener(const struct probe *probe, int64_t port, bool https, bool *ret_known)
+static char *listener(const struct plan_input *input, const struct probe *probe, int64_t port,
+		      bool https, bool *ret_known)
 {
 	*ret_known = true;
 	if (https && gateway_has_https(probe, port, NULL))
@@ -83,7 +85,8 @@ static char *listener(const struct probe *probe, int64_t port, bool https, bool 
 		const struct host_port *taken = &probe->host_ports[i];
 
 		if (taken->port != port || taken->protocol != PROTOCOL_TCP ||
-		    !addresses_overlap(taken->address, probe->gateway_address))
+		    !addresses_overlap(taken->address, probe->gateway_address) ||
+		    takeover_frees(input->takeover, probe->machine, taken))
 			continue;
 		*ret_known = taken->owner;
 		return taken->owner ? xasprintf("service %s", taken->owner)
@@ -115,9 +118,10 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		const struct machine_view *view = planning->hosts[i].view;
 		bool this_known;
-		_cleanup_free_ char *who = view->probe ? listener(view->probe, route->listen,
-								  planning->https, &this_known)
-						       : NULL;
+		_cleanup_free_ char *who =
+			view->probe ? listener(planning->input, view->probe, route->listen,
+					       planning->https, &this_known)
+				    : NULL;
 
 		if (!who)
 			continue;
@@ -171,7 +175,8 @@ static char *https_user(const struct planning *planning, const struct probe *pro
 		_cleanup_free_ char *key = route_key_tcp(port->port);
 
 		if (port->protocol != PROTOCOL_TCP ||
-		    !gateway_has_https(probe, port->port, port->address))
+		    !gateway_has_https(probe, port->port, port->address) ||
+		    takeover_frees(planning->input->takeover, probe->machine, port))
 			continue;
 		if (port->owner)
 			return xasprintf("service %s", port->owner);

@@ -1,6 +1,8 @@
 /* Volume (pure): binds slots to the machines that hold their volumes. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/takeover.h"
+
 static const struct volume *mounted(const struct planning *planning, const struct mount *mount)
 {
 	return mount->volume ? manifest_volume(planning->input->manifest, mount->volume) : NULL;
@@ -377,12 +379,45 @@ static void check_writers(struct planning *planning, const struct volume *volume
 	}
 }
 
+/* The rows come before the slots, which then go to that machine. */
+static void plan_takeover(struct planning *planning, const struct takeover *takeover)
+{
+	const struct head *head = planning->input->head;
+	struct plan *plan = planning->plan;
+
+	if (head && head->n_services)
+		plan_refuse(planning, NULL, NEXT_REPEAT,
+			    "cannot take over the Compose project: namespace %s has services",
+			    plan->ns);
+	for (size_t i = 0; i < takeover->sources.count; i++) {
+		const struct pair *source = &takeover->sources.items[i];
+		const struct volume *volume =
+			manifest_volume(planning->input->manifest, source->key);
+		_cleanup_free_ char *hint =
+			xasprintf("either may be newer; keep the cluster's data with "
+				  "--no-take-over, or delete it with `ployzctl volume rm %s/%s`",
+				  plan->ns, source->key);
+
+		if (recorded(planning, source->key, NULL)) {
+			plan_refuse(
+				planning, NULL, hint,
+				"cannot take the data of %s: the cluster already has a volume %s",
+				source->value, source->key);
+		} else if (volume) {
+			add_row(planning, volume, NULL, takeover->machine);
+			plan->volumes[plan->n_volumes - 1].source = xstrdup(source->value);
+		}
+	}
+}
+
 void volumes_check(struct planning *planning)
 {
 	const struct manifest *manifest = planning->input->manifest;
 	const struct manifest *before = planning->input->before;
 	const struct head *head = planning->input->head;
 
+	if (planning->input->takeover)
+		plan_takeover(planning, planning->input->takeover);
 	for (size_t i = 0; i < manifest->n_volumes; i++) {
 		check_driver(planning, &manifest->volumes[i]);
 		check_quota(planning, &manifest->volumes[i]);

@@ -1,6 +1,7 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/cluster/spares.h"
+#include "ployzctl/context.h"
 #include "ployzctl/gateway/hosts.h"
 
 struct machine_options {
@@ -506,6 +507,7 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 		terminal_line(stderr,
 			      "note: the machine does not know of its removal; delete it from "
 			      "any balancer, and run `ployzctl uninit` on it if it returns");
+	context_remove_machine(ctl, member);
 	name_secrets(&removal, member);
 	inherit_schedules(ctl, member->id);
 	/* A removed machine has no connection to the others. */

@@ -135,7 +135,8 @@ static void explain_volume(struct compose *c, const struct node *mount, const ch
 	if (survey->count)
 		compose_warn(c, mount,
 			     "%s is volume %s of the cluster, so the %s here are not used; move "
-			     "them away, or to use them instead, deploy without this mount and run "
+			     "them away, or to replace the volume's data with them, deploy without "
+			     "this mount and run "
 			     "`ployzctl volume rm %s/%s`",
 			     shown, name, survey->size, c->ns, name);
 	else if (survey->nested && c->has_volume && !binds_has_volume(c, name))
@@ -182,6 +183,9 @@ static const char *classify(const struct mounting *m, const char *path, const st
 			      shown);
 		return AS_NOTHING;
 	}
+	if (directory && (writable || is_data || !survey.count) && !is_source(c, path) &&
+	    originals_source(c, mount->text, compose_text(mount, "target")))
+		return binds_declare(m, mount, label, compose_print(c, "./%s", shown));
 	if (!kept && is_data)
 		return refuse_content(c, mount, path, directory, &survey);
 	if (survey.count && !kept)

@@ -17,6 +17,7 @@
 #include "lib/base/str.h"
 #include "lib/model/manifest-forms.h"
 #include "lib/model/namespace.h"
+#include "lib/model/takeover.h"
 
 #define COMPOSE_FILE_MAX ((size_t)1 << 20) /* bytes of a Compose file or an env file */
 #define COMPOSE_NESTING_MAX 32		   /* of includes, of extends, and of variables */
@@ -77,6 +78,8 @@ struct compose {
 	const char *(*get_own)(void *userdata, const char *name);
 	/* Likewise, whether it has its own version of a secret. */
 	bool (*has_own_secret)(void *userdata, const char *name);
+	/* Returns the project on a machine that this deploy takes over, or NULL. */
+	const struct takeover *(*get_takeover)(void *userdata);
 	void *userdata;
 
 	struct document *document;
@@ -313,6 +316,14 @@ void files_embed(struct compose *c);
 
 /* Translates the mounts, secrets and configs of all services. */
 void mounts_translate(struct compose *c);
+
+/* --- originals.c: the containers of the project that the deploy takes over */
+
+/* Returns a container of a service of the manifest (borrowed), preferably one that runs; or NULL.
+ */
+const struct original *originals_find(const struct compose *c, const char *service);
+/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
+const char *originals_source(const struct compose *c, const char *service, const char *target);
 
 /* --- globals.c */
 

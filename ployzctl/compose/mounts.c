@@ -70,7 +70,8 @@ static void take_tmpfs_volume(const struct mounting *m, const struct compose_ser
 
 /* --- volumes */
 
-static void check_external(const struct mounting *m, const struct node *volume, const char *name)
+static void check_external(const struct mounting *m, const struct node *mount,
+			   const struct node *volume, const char *name)
 {
 	struct compose *c = m->compose;
 	const struct node *external = compose_at(volume, "external");
@@ -83,7 +84,8 @@ static void check_external(const struct mounting *m, const struct node *volume, 
 			      twin->text, volume->key);
 	else if (given)
 		node_set(m->names, given, node_string(volume, volume->key));
-	if (!external || node_boolean(external) == 0 || binds_has_volume(c, name)) {
+	if (!external || node_boolean(external) == 0 || binds_has_volume(c, name) ||
+	    originals_source(c, mount->text, compose_text(mount, "target"))) {
 		if (given || !streq(name, volume->key))
 			compose_note(c, volume, "volume %s is called %s/%s", given ?: volume->key,
 				     c->ns, name);
@@ -128,7 +130,7 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 			      source);
 	} else {
 		name = binds_declare(m, volume, source, source);
-		check_external(m, volume, name);
+		check_external(m, mount, volume, name);
 		binds_add(s, mount, "volume", name);
 	}
 }
@@ -304,6 +306,8 @@ void mounts_translate(struct compose *c)
 					binds_declare(&m, own, compose_text(own, "volume"),
 						      compose_text(own, "volume"));
 		files_translate(&s);
+		if (!c->errors.count)
+			originals_keep_anonymous(&m, &s);
 	}
 	binds_report(&m);
 }

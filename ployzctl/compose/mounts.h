@@ -36,4 +36,9 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 /* Prints the warnings that concern several mounts. */
 void binds_report(const struct mounting *m);
 
+/* --- originals.c */
+
+/* Gives the service a volume for each VOLUME of its image that Compose has filled. */
+void originals_keep_anonymous(const struct mounting *m, const struct compose_service *s);
+
 #endif

@@ -208,7 +208,8 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	if (!code && values.is_changed && options->with_data)
 		code = session_refuse(
 			FAILURE_REFUSED,
-			"roll back without --with-data, and then run `ployzctl volume restore`",
+			"roll back without --with-data, and then run `ployzctl volume restore "
+			"NS/VOLUME SNAPSHOT`",
 			"cannot roll back branch %s with its data: revision %lld lacks the "
 			"branch's newer values",
 			ns, (long long)revision->number);

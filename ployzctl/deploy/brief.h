@@ -4,17 +4,28 @@
 
 #include "ployzctl/deploy/deploy.h"
 
+static inline bool brief_is_for_people(const struct ployzctl *ctl)
+{
+	return fit_is_screen(stdout) && fit_is_screen(stderr) && !ctl->options.verbose;
+}
+
 /* A dry run exists to show the whole plan. */
 static inline bool brief_is_wanted(const struct ployzctl *ctl)
 {
-	return fit_is_screen(stdout) && fit_is_screen(stderr) && !ctl->options.verbose &&
-	       !ctl->options.dry_run;
+	return brief_is_for_people(ctl) && !ctl->options.dry_run;
 }
 
 /* --- tree.c (pure) */
 
 /* Like tree_plan(), with only the changes and the warnings. */
 char **tree_brief(const struct plan *plan);
+
+/* --- written-keys.c (pure) */
+
+/* Appends to *ret the differences in the terms of a Compose project: without the keys that follow
+ * from others, and with one item for a new part. `project` is NULL for a copy of a namespace. */
+void differences_as_written(const struct differences *all, const struct node *project,
+			    struct differences *ret);
 
 /* --- live.c */
 
@@ -27,6 +38,8 @@ void live_collapse(struct live *live, const struct deploy *record);
 
 /* --- outcome.c */
 
+/* A terminal calls a snapshot or a standby a copy. Scripts get the id after the word `deploy`. */
+const char *outcome_noun(FILE *to, const char *verb);
 /* Whether the deploy has committed, and lacks only the clean-up on machines in `absent`. */
 bool outcome_awaits(const struct deploy *record, char *const *absent);
 /* Like outcome_report(), but it does not report such a clean-up. */

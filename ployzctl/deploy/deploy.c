@@ -9,12 +9,17 @@
 /* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
+	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
 	struct plan shown = *plan;
 
 	if (task->ctl->options.json)
 		return;
+	if (brief_is_for_people(task->ctl) && (task->written || !task->source)) {
+		differences_as_written(&plan->differences, task->written, &written);
+		shown.differences = written;
+	}
 	if (brief_is_wanted(task->ctl)) {
-		_cleanup_(strv_freep) char **lines = tree_brief(plan);
+		_cleanup_(strv_freep) char **lines = tree_brief(&shown);
 
 		for (char **line = lines; *line; line++)
 			terminal_line(stderr, "%s", *line);
@@ -56,6 +61,7 @@ int deploy_task_plan(struct deploy_task *task)
 		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
 		.pull = task->pull,
 		.failover = task->failover,
+		.takeover = task->takeover,
 	};
 
 	plan_free(steal(task->plan));
@@ -153,6 +159,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.note_hashes = task->note_hashes,
 		.pull = task->pull,
 		.failover = task->failover,
+		.takeover = task->takeover,
 		.no_port_check = task->no_port_check,
 		.hostnames = task->hostnames,
 		.restart_followers =

@@ -270,6 +270,7 @@ struct deploy_task {
 	enum subject_id subject;
 	struct manifest *manifest;
 	const struct node *source;	 /* NULL: the manifest was not read from a file */
+	const struct node *written;	 /* the Compose project from which it was made, or NULL */
 	char *const *supplied;		 /* see secrets_prepare() */
 	const struct values *values;	 /* those of `manifest`, or NULL */
 	const struct pairs *digests;	 /* the images that the services must run, or NULL */
@@ -280,6 +281,7 @@ struct deploy_task {
 	bool no_port_check;		 /* likewise */
 	struct pairs hostnames;		 /* likewise */
 	struct failover_terms *failover; /* likewise */
+	struct takeover *takeover;	 /* likewise */
 	int64_t to;			 /* target revision of a rollback */
 	struct relocation *relocation;	 /* what a migration moves */
 	struct fill *fills;		 /* what a restore gives to volumes; owned */

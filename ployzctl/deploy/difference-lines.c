@@ -44,7 +44,7 @@ static char *field_line(const struct difference *d, const char *fields, enum dif
 static bool share_line(const struct difference *a, const struct difference *b)
 {
 	return streq(a->part, b->part) && streq(a->from, b->from) && streq(a->to, b->to) &&
-	       str_starts(a->field, "env.") && b->field && str_starts(b->field, "env.");
+	       str_starts(a->field, "env") && b->field && str_starts(b->field, "env");
 }
 
 char **difference_lines(const struct differences *differences, enum diff_form form)

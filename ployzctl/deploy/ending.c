@@ -79,6 +79,23 @@ static char *url_of(const struct route_list *list, const struct head *head,
 	return xasprintf("%s://%s%s%s", tls ? "https" : "http", host, port, route->path ?: "/");
 }
 
+/* The last URL is the one that a visitor would enter. */
+static int rank_of(const struct head_route *route)
+{
+	if (route->listen)
+		return 0;
+	if (route->options.redirect)
+		return 1;
+	return 2 + 2 * has_host(route) + (!route->path || streq(route->path, "/"));
+}
+
+static int compare_routes(const void *a, const void *b)
+{
+	const struct head_route *first = a, *second = b;
+
+	return rank_of(first) - rank_of(second) ?: strcmp(first->key, second->key);
+}
+
 static void print_urls(struct ployzctl *ctl, const char *ns)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -92,6 +109,8 @@ static void print_urls(struct ployzctl *ctl, const char *ns)
 	if (failure_is_set(&failure))
 		terminal_line(stderr, "warning: cannot list the URLs: %s; run `ployzctl route ls`",
 			      failure.message);
+	if (head && head->n_routes)
+		qsort(head->routes, head->n_routes, sizeof(*head->routes), compare_routes);
 	for (size_t i = 0; list && head && i < head->n_routes; i++) {
 		const struct head_route *route = &head->routes[i];
 		const char *obstacle = obstacle_of(list, head, route);

@@ -293,8 +293,8 @@ static void on_attached(const struct failure *failure, void *answer, void *userd
 		return;
 	}
 	if (!f->record && f->live)
-		live_print(f->live, "deploy %s of namespace %s: %s", f->deploy, record->ns,
-			   deploy_phase_names[record->phase]);
+		live_print(f->live, "%s %s of namespace %s: %s", outcome_noun(stderr, record->verb),
+			   f->deploy, record->ns, deploy_phase_names[record->phase]);
 	keep_record(f, record);
 	if (record->phase == DEPLOY_UNKNOWN)
 		wait_unresolved(f, "the log does not show the outcome yet");

@@ -30,6 +30,7 @@ struct live {
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
 	char *pull;	      /* the most recent progress line of an image or a volume */
 	struct map paces;     /* maps an activity to its struct live_throttle */
+	struct map sent;      /* maps a volume to the int64_t bytes of its finished passes */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -292,6 +293,27 @@ static bool pull_changed(struct live *live, const struct progress *p)
 	return false;
 }
 
+/* Returns the line for all passes of a volume after the final one, and otherwise NULL. */
+static char *sum_passes(struct live *live, const struct progress *p)
+{
+	const char *volume = p->volume ?: "?";
+	int64_t *bytes = map_get(&live->sent, volume);
+	_cleanup_free_ char *size = NULL, *line = NULL;
+
+	if (!bytes) {
+		bytes = xcalloc(1, sizeof(*bytes));
+		map_put(&live->sent, volume, bytes);
+	}
+	*bytes += p->done_bytes;
+	if (!p->message)
+		return NULL;
+	size = size_human((uint64_t)*bytes);
+	*bytes = 0;
+	line = xasprintf("volume %s to %s: sent %s in %lld pass%s", volume, p->machine ?: "?", size,
+			 (long long)p->pass, p->pass == 1 ? "" : "es");
+	return terminal_text(line);
+}
+
 /* On a terminal, a running pass is shown in the block. */
 static bool copy_changed(struct live *live, const struct progress *p)
 {
@@ -366,6 +388,10 @@ static void show(struct live *live, const struct progress *p)
 		return;
 	if (p->kind == PROGRESS_COPY && !copy_changed(live, p))
 		return;
+	if (p->kind == PROGRESS_COPY && live->brief) {
+		free(line);
+		line = sum_passes(live, p);
+	}
 	if (p->kind == PROGRESS_NOTE && !is_due(live, p))
 		return;
 	if (p->kind == PROGRESS_PHASE && !deploy_phase_is_end((enum deploy_phase)p->phase))
@@ -447,6 +473,7 @@ void live_free(struct live *live)
 	free(live->slots);
 	strv_free(live->tail);
 	map_clear(&live->paces, free);
+	map_clear(&live->sent, free);
 	pairs_free(&live->reasons);
 	free(live->pull);
 	free(live);

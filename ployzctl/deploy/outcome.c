@@ -110,8 +110,8 @@ static int report_failure(const struct deploy *record)
 				 failure.hint ? failure.hint : "", failure.hint ? "; " : "",
 				 record->deploy);
 	code = session_refuse(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,
-			      next ? next : failure.hint, "deploy %s of namespace %s %s%s: %s",
-			      record->deploy, record->ns, state,
+			      next ? next : failure.hint, "%s %s of namespace %s %s%s: %s",
+			      outcome_noun(stderr, record->verb), record->deploy, record->ns, state,
 			      unchanged ? ", nothing changed" : "",
 			      failure.message ? failure.message : "no reason given");
 	outcome_effects(stderr, record);
@@ -136,8 +136,8 @@ static void report_done(FILE *to, const struct deploy *record, bool brief)
 		terminal_line(to, "sweep %s of namespace %s: %s", record->deploy, record->ns,
 			      note ? note : "done");
 	else if (streq(record->verb, VERB_SNAPSHOT))
-		terminal_line(to, "deploy %s of namespace %s: %s in %s", record->deploy, record->ns,
-			      note ? note : "done", time);
+		terminal_line(to, "%s %s of namespace %s: %s in %s", outcome_noun(to, record->verb),
+			      record->deploy, record->ns, note ? note : "done", time);
 	else if (!record->revision || !record->changed)
 		terminal_line(to, "deploy %s of namespace %s: %s", record->deploy, record->ns,
 			      note ? note : "nothing to change");
@@ -220,4 +220,9 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
 	report_done(to, record, true);
 	return report_unserved(record,
 			       awaits ? EXIT_CLEANUP_PENDING : report_left(record, EXIT_DONE));
+}
+
+const char *outcome_noun(FILE *to, const char *verb)
+{
+	return streq(verb, VERB_SNAPSHOT) && fit_is_screen(to) ? "copy" : "deploy";
 }

@@ -98,8 +98,11 @@ static void volumes(const struct plan *plan, bool brief, char ***lines)
 			      : volume->from ? "~"
 			      : volume->fill ? "+"
 					     : "=",
-			      volume->name, volume->machine, volume->new_ ? ": new, empty" : "");
-		if (volume->fill && volume->fill->snapshot)
+			      volume->name, volume->machine,
+			      volume->new_ && !volume->source ? ": new, empty" : "");
+		if (volume->source)
+			strbuf_printf(&line, ": gets the data of %s", volume->source);
+		else if (volume->fill && volume->fill->snapshot)
 			strbuf_printf(&line, ": gets the data of %s", volume->fill->snapshot);
 		else if (volume->fill)
 			strbuf_puts(&line, volume->from ? ": gets the data of an old copy"

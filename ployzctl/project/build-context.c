@@ -155,6 +155,16 @@ static bool list_contents(struct strbuf *list, const char *path)
 	return size == 0;
 }
 
+/* COPY follows a symbolic link that its pattern matches. */
+static bool leads_to_file(const FTSENT *entry)
+{
+	struct stat target = { 0 };
+
+	return entry->fts_info == FTS_F ||
+	       (entry->fts_info == FTS_SL && stat(entry->fts_path, &target) == 0 &&
+		S_ISREG(target.st_mode));
+}
+
 /* Leaves out the times, the owners and the group's write bit, which differ between checkouts. */
 static bool list_path(struct strbuf *list, const struct tree *tree, const char *path)
 {
@@ -176,7 +186,7 @@ static bool list_path(struct strbuf *list, const struct tree *tree, const char *
 			strbuf_printf(list, "%o %zu %s %zu %s",
 				      entry->fts_statp->st_mode & ~(mode_t)S_IWGRP, strlen(name),
 				      name, strlen(target), target);
-		if (entry->fts_info == FTS_F && !list_contents(list, entry->fts_path))
+		if (leads_to_file(entry) && !list_contents(list, entry->fts_path))
 			return false;
 	}
 	return true;

@@ -1,6 +1,7 @@
 /* `ployzctl plan`, `deploy` and `convert`. */
 #include "lib/bus/scope-images.h"
 #include "lib/model/approval.h"
+#include "ployzctl/deploy/brief.h"
 #include "ployzctl/project/project.h"
 #include "ployzctl/project/watch.h"
 
@@ -8,7 +9,7 @@ struct project_options {
 	struct compose_options files;
 	int64_t plan_seq;
 	char *approved;
-	bool build, no_build, pull, no_port_check;
+	bool build, no_build, pull, no_port_check, take_over, no_take_over;
 	char *watch;
 	bool rollback;
 };
@@ -34,13 +35,20 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 #define NO_BUILD_OPTION                                 \
 	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
 	       "build nothing, and use the images that `image` names")
-static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, CONFIG_END };
+#define NO_TAKE_OVER_OPTION                                     \
+	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL, \
+	       "ignore a Compose project of this name on the machines, and its data")
+static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, NO_TAKE_OVER_OPTION,
+					       CONFIG_END };
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
 	FILE_OPTIONS,
 	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
-	  "build also the images that are published", 0, 0 },
+	  "build also the images that are published, or whose sources are unchanged", 0, 0 },
 	NO_BUILD_OPTION,
+	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
+	       "stop the Compose project of this name on a machine, and take its data"),
+	NO_TAKE_OVER_OPTION,
 	OPTION("pull", CONFIG_BOOL, pull, NULL,
 	       "ask the registry for the images of all services, or of the named ones"),
 	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
@@ -93,7 +101,9 @@ static int check_images(struct ployzctl *ctl, const struct plan *plan)
 static int plan_project(const struct project *project, bool explain, struct plan **ret)
 {
 	struct ployzctl *ctl = project->ctl;
-	const struct plan_request request = { .manifest = project->manifest };
+	const struct plan_request request = { .manifest = project->manifest,
+					      .digests = project->takeover.digests,
+					      .takeover = project->takeover.found };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	builds_assume(project, explain);
@@ -119,8 +129,10 @@ static const char *build_obstacle(const struct project_options *options)
 
 static int read_project(struct project *project, const struct project_options *options)
 {
-	const int code = project_read(project, &options->files);
+	int code = 0;
 
+	project->takeover.is_declined = options->no_take_over;
+	code = project_read(project, &options->files);
 	/* Each service then runs the image that its build would be tagged with. */
 	if (build_obstacle(options))
 		project->compose.builds = NULL;
@@ -161,6 +173,20 @@ static void print_digest(const struct project *project, const struct plan *plan)
 	note_unpinned(project->manifest, plan);
 }
 
+static void print_plan(const struct project *project, const struct plan *plan)
+{
+	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
+	struct plan shown = *plan;
+
+	if (brief_is_for_people(project->ctl) && project->compose.project) {
+		differences_as_written(&plan->differences, project->compose.project, &written);
+		shown.differences = written;
+	}
+	takeover_print(project, stdout);
+	tree_print(stdout, &shown, project->compose.manifest);
+	print_digest(project, plan);
+}
+
 int verb_plan(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
@@ -176,12 +202,10 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 
 		plan->digest = versions_bind(&project.values, digest);
 	}
-	if (ctl->options.json) {
+	if (ctl->options.json)
 		session_json(&plan_schema, plan);
-	} else {
-		tree_print(stdout, plan, project.compose.manifest);
-		print_digest(&project, plan);
-	}
+	else
+		print_plan(&project, plan);
 	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
 	       : plan->changes	? EXIT_NO
 				: EXIT_DONE;
@@ -211,14 +235,17 @@ static int check_values(struct project *project, const struct plan *plan, struct
 }
 
 /* Nothing is built or stored for a deploy that would be refused or declined. */
-static int supply(struct project *project, struct deploy_task *task, bool build)
+static int supply(struct project *project, struct deploy_task *task,
+		  const struct project_options *options)
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	const bool dry_run = task->ctl->options.dry_run;
 	int code = 0;
 
-	if (!project->values.n_sets && !node_item(project->compose.builds, 0))
+	if (!project->values.n_sets && !node_item(project->compose.builds, 0) && !task->takeover &&
+	    !project->takeover.unsearched)
 		return 0;
+	takeover_print(project, stderr);
 	code = plan_project(project, dry_run, &plan);
 	if (!code && plan && task->digest)
 		code = check_values(project, plan, task);
@@ -229,10 +256,12 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 	code = deploy_task_check_sequence(task, plan);
 	if (code || dry_run)
 		return code;
-	code = mistakes_confirm(task, plan, false);
+	code = takeover_check_search(project, plan) ?: mistakes_confirm(task, plan, false);
+	if (!code && task->takeover && !options->take_over)
+		code = takeover_confirm(project);
 	if (code)
 		return code;
-	return builds_run(project, build) ?: versions_store(&project->values);
+	return builds_run(project, options->build) ?: versions_store(&project->values);
 }
 
 /* Returns the versions of secrets that the file leaves open. The caller frees the array. */
@@ -260,11 +289,11 @@ static int attempt(struct deploy_task *task, struct watch *watch)
 /* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
  * ones. */
 static int attempt_all(struct project *project, struct deploy_task *task, struct watch *watch,
-		       bool build)
+		       const struct project_options *options)
 {
 	size_t count;
 	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);
-	int code = supply(project, task, build);
+	int code = supply(project, task, options);
 
 	if (code)
 		return code;
@@ -287,6 +316,10 @@ static int check_options(const struct project_options *options)
 		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
 				      "cannot use --approved '%.80s': a digest has %d hex digits",
 				      digest, APPROVAL_LENGTH);
+	if (options->take_over && options->no_take_over)
+		return session_refuse(
+			FAILURE_INVALID, "give only one of them",
+			"cannot use --take-over: the command also has --no-take-over");
 	if (digest && options->pull)
 		return session_refuse(
 			FAILURE_INVALID, "leave out --pull",
@@ -295,6 +328,36 @@ static int check_options(const struct project_options *options)
 		return session_refuse(FAILURE_INVALID, "leave out --build",
 				      "cannot use --build: with %s, nothing is built",
 				      build_obstacle(options));
+	return 0;
+}
+
+static int add_takeover(const struct project *project, const struct project_options *options,
+			struct deploy_task *task)
+{
+	const bool is_first = !project->head || head_is_empty(project->head);
+
+	if (!project->takeover.found && options->take_over && is_first)
+		return session_refuse(FAILURE_NOT_FOUND,
+				      "find its name with `docker compose ls` on the server, and "
+				      "write it as `name` into the Compose file",
+				      "cannot take over Compose project %s: no upgraded machine "
+				      "has its containers or volumes",
+				      project->manifest->ns);
+	if (!project->takeover.found && options->take_over)
+		terminal_line(stderr,
+			      "warning: --take-over has no effect, because namespace %s is already "
+			      "deployed",
+			      project->manifest->ns);
+	if (!project->takeover.found)
+		return 0;
+	if (options->pull || options->build)
+		return session_refuse(
+			FAILURE_INVALID, "use that option in the next deploy",
+			"cannot use %s: a takeover keeps the images of the Compose project",
+			options->pull ? "--pull" : "--build");
+	task->takeover = project->takeover.found;
+	task->digests = &project->takeover.digests;
+	task->hostnames = project->takeover.hostnames;
 	return 0;
 }
 
@@ -320,6 +383,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		code = watch_init(&watch, options->watch, options->rollback);
 	if (!code)
 		code = read_project(&project, options);
+	if (!code)
+		code = add_takeover(&project, options, &task);
 	if (!code && options->watch)
 		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
 	if (!code && options->approved)
@@ -333,11 +398,12 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.no_port_check = options->no_port_check;
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;
+	task.written = project.compose.project;
 	task.supplied = project.values.supplied;
 	task.values = &project.values;
 	task.unnamed = is_unnamed(&project.compose);
 	task.note_hashes = note_hashes = notes_hash(&project);
-	code = attempt_all(&project, &task, &watch, options->build);
+	code = attempt_all(&project, &task, &watch, options);
 	if (!code && ctl->options.dry_run)
 		code = check_images(ctl, task.plan);
 	if (task.committed)

@@ -9,6 +9,7 @@
 void project_clear(struct project *project)
 {
 	free(project->digest);
+	takeover_clear(&project->takeover);
 	own_clear(&project->own);
 	values_clear(&project->values);
 	reader_clear(&project->reader);
@@ -79,6 +80,16 @@ static const struct manifest *get_committed(void *userdata)
 	return project->release ? project->release->manifest : NULL;
 }
 
+static const struct takeover *get_takeover(void *userdata)
+{
+	struct project *project = userdata;
+
+	if (!read_head(project) &&
+	    !(project->head && (project->head->n_services || project->head->lineage)))
+		project->head_code = takeover_search(project);
+	return project->takeover.found;
+}
+
 static int read_own(struct project *project)
 {
 	const struct head *head = get_head(project);
@@ -94,13 +105,27 @@ static int read_own(struct project *project)
 	return project->head_code;
 }
 
+/* Stands for a value that the key cannot read; own_apply() then keeps the committed setting. */
+static const char *assumed_own(const struct manifest *committed, const char *name)
+{
+	for (size_t i = 0; committed && i < committed->n_services; i++) {
+		const struct setting *setting = settings_get(&committed->services[i].env, name);
+
+		if (setting && str_starts(setting->secret ?: "", SECRET_OF_BRANCH))
+			return "unread";
+	}
+	return NULL;
+}
+
 static const char *get_own(void *userdata, const char *name)
 {
 	struct project *project = userdata;
+	const char *value = NULL;
 
-	return !name_valid(project->compose.ns) || read_own(project)
-		       ? NULL
-		       : own_get(&project->own, NULL, name);
+	if (!name_valid(project->compose.ns) || read_own(project))
+		return NULL;
+	value = own_get(&project->own, NULL, name);
+	return value || !project->own.is_unread ? value : assumed_own(get_committed(project), name);
 }
 
 static bool has_own_secret(void *userdata, const char *name)
@@ -266,7 +291,7 @@ static int open_namespace(struct project *project)
 		return code;
 	if (c->project && !adapt_to_members(project))
 		derived_apply(project->manifest, NULL);
-	return choose_values(project);
+	return takeover_prepare(project) ?: choose_values(project);
 }
 
 /* --- the files */
@@ -427,6 +452,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->has_volume = project->offline ? NULL : has_volume;
 	c->get_head = project->offline ? NULL : get_head;
 	c->get_committed = project->offline ? NULL : get_committed;
+	c->get_takeover = project->offline ? NULL : get_takeover;
 	c->get_own = project->offline ? NULL : get_own;
 	c->has_own_secret = project->offline ? NULL : has_own_secret;
 	project->reader.ctl = project->ctl;

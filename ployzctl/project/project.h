@@ -10,6 +10,14 @@
 #include "ployzctl/compose/compose.h"
 #include "ployzctl/daily/daily.h"
 
+/* What a first deploy knows of the Compose project that a machine runs under its name. */
+struct project_takeover {
+	bool is_declined, is_searched;
+	char **unsearched;		 /* the machines that have not answered */
+	struct takeover *found;		 /* NULL: there is nothing to take over */
+	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
+};
+
 /* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
  * code after printing an error. */
 struct project {
@@ -23,6 +31,7 @@ struct project {
 	int head_code;
 	struct head *head;	 /* NULL: the namespace has none */
 	struct release *release; /* the committed one, or NULL */
+	struct project_takeover takeover;
 	struct secret_reader reader;
 	struct values values;
 	struct own_values own; /* its reader is NULL unless the namespace is a branch */
@@ -43,6 +52,19 @@ void project_clear(struct project *project);
 void notes_print(const struct project *project);
 /* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
 char *notes_hash(const struct project *project);
+
+/* --- takeover.c */
+
+/* Asks the machines for the project, once. The namespace has no services. */
+int takeover_search(struct project *project);
+/* Chooses the sources of the manifest's volumes, and gives the services their running images. */
+int takeover_prepare(struct project *project);
+/* Refuses new volumes if a machine takes part in the plan, but has failed in the search. */
+int takeover_check_search(const struct project *project, const struct plan *plan);
+void takeover_print(const struct project *project, FILE *to);
+/* Shows what the deploy takes, and asks. */
+int takeover_confirm(const struct project *project);
+void takeover_clear(struct project_takeover *takeover);
 
 /* --- builder.c */
 

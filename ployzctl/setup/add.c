@@ -268,20 +268,25 @@ static void remember(const struct remote *remote, const struct host *host)
 	_cleanup_free_ char *url = xasprintf(
 		"%s%s", str_starts(host->destination, CONTEXT_SCHEME) ? "" : CONTEXT_SCHEME,
 		host->destination);
-	_cleanup_(secret_text_freep) char *before = NULL, *after = NULL;
-	int r;
 
-	if (!host->token || !host->facts.machine || context_check_host(url, NULL) < 0 ||
-	    strv_contains(remote->ctl->context.hosts, url))
+	if (!host->token || !host->facts.machine || context_check_host(url, NULL) < 0)
 		return;
-	r = file_read(path, SETUP_FILE_MAX_BYTES, &before, NULL);
-	if (r == 0) {
-		after = xasprintf("%s%sssh = %s\n", before,
-				  *before && before[strlen(before) - 1] != '\n' ? "\n" : "", url);
-		r = file_write_atomic(path, after, strlen(after), 0600);
-	}
-	if (r < 0)
-		terminal_line(stderr, "warning: cannot add %s to %s: %s", url, path, strerror(-r));
+	if (remote->admits)
+		context_add_machine(path, url, host->facts.machine);
+	else
+		terminal_line(
+			stderr,
+			"note: the context does not get %s, because it lacks these options of ssh; "
+			"put them into ~/.ssh/config, and add the line `ssh = %s` to %s",
+			url, url, path);
+}
+
+static bool context_has_options(const struct remote *remote)
+{
+	for (char **option = remote->options.ssh; option && *option; option++)
+		if (!strv_contains(remote->ctl->context.ssh_options, *option))
+			return false;
+	return true;
 }
 
 static int add(struct remote *remote, char *const *destinations)
@@ -307,11 +312,13 @@ static int add(struct remote *remote, char *const *destinations)
 	code = remote_open(remote);
 	if (code)
 		return code;
-	remote->admits = remote->ctl->tunnel && remote->ctl->context_file && !remote->options.ssh;
+	remote->admits =
+		remote->ctl->tunnel && remote->ctl->context_file && context_has_options(remote);
 	connections_accept_keys(remote);
 	remote_probe(remote);
 	code = add_hosts(remote);
-	for (size_t i = 0; remote->admits && i < remote->n_hosts; i++)
+	for (size_t i = 0; remote->ctl->tunnel && remote->ctl->context_file && i < remote->n_hosts;
+	     i++)
 		remember(remote, &remote->hosts[i]);
 	return code;
 }

@@ -169,6 +169,31 @@ static int check_ipv6_port(const struct site_config *settings, struct failure *f
 			  "choose another address with --gateway", failure);
 }
 
+/* A container keeps its port until a deploy takes its project over. */
+static int check_gateway(struct setup *setup, struct failure *failure)
+{
+	const struct site_config *settings = &setup->survey.settings;
+	int r = 0;
+
+	if (boolean_parse(settings->gateway_wait) > 0)
+		return 0;
+	for (char **address = settings->gateway_http; r >= 0 && *address; address++) {
+		r = check_port(*address, SOCK_STREAM, "the gateway",
+			       "choose another address with --gateway", failure);
+		if (r >= 0 || settings->gateway_wait || !engine_publishes(setup, *address))
+			continue;
+		failure_clear(failure);
+		terminal_line(stderr,
+			      "note: a container has port %s, and keeps it; the gateway waits "
+			      "until `ployzctl deploy` takes its Compose project over",
+			      strrchr(*address, ':') + 1);
+		*array_add(setup->changes.list, setup->changes.count) =
+			(struct step){ STEP_SET, "gateway-wait", "yes" };
+		return 0;
+	}
+	return r >= 0 && settings->gateway_ipv6 ? check_ipv6_port(settings, failure) : r;
+}
+
 static int check_ports(struct setup *setup, struct failure *failure)
 {
 	const struct site_config *settings = &setup->survey.settings;
@@ -189,13 +214,8 @@ static int check_ports(struct setup *setup, struct failure *failure)
 		{ streq(kind, "none") ? NULL : mesh, SOCK_DGRAM, "the mesh",
 		  "set `wireguard-port` in " SETUP_CONFIG },
 	};
-	int r = 0;
+	int r = check_gateway(setup, failure);
 
-	for (char **address = settings->gateway_http; r >= 0 && *address; address++)
-		r = check_port(*address, SOCK_STREAM, "the gateway",
-			       "choose another address with --gateway", failure);
-	if (r >= 0 && settings->gateway_ipv6)
-		r = check_ipv6_port(settings, failure);
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(ports); i++)
 		if (ports[i].address)
 			r = check_port(ports[i].address, ports[i].type, ports[i].user,

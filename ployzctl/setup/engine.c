@@ -110,6 +110,27 @@ int engine_remove_containers(const struct setup *setup, struct failure *failure)
 	return r;
 }
 
+bool engine_publishes(const struct setup *setup, const char *address)
+{
+	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *colon = strrchr(address, ':');
+	int64_t port = 0;
+
+	if (!colon || int_parse(colon + 1, 1, UINT16_MAX, &port) < 0 ||
+	    ask(setup, "GET", "/containers/json", VERSION_USEC, &reply, &failure) < 0)
+		return false;
+	for (size_t i = 0; i < json_array_size(reply.body); i++) {
+		const json_t *ports = json_object_get(json_array_get(reply.body, i), "Ports");
+
+		for (size_t j = 0; j < json_array_size(ports); j++)
+			if (json_integer_value(json_object_get(json_array_get(ports, j),
+							       "PublicPort")) == port)
+				return true;
+	}
+	return false;
+}
+
 int engine_list_volumes(const struct setup *setup, char ***ret, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };

@@ -18,6 +18,7 @@ static const struct config_row rows[] = {
 	ROW("nats-server", CONFIG_STRING, nats_server),
 	ROW("port", CONFIG_STRV, ports),
 	ROW("udp-port", CONFIG_STRV, udp_ports),
+	ROW("container-port", CONFIG_STRV, container_ports),
 	ROW("lacks-ipv6", CONFIG_BOOL, lacks_ipv6),
 	ROW("client", CONFIG_BOOL, client),
 	ROW("apt", CONFIG_BOOL, apt),

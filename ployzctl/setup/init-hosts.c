@@ -58,7 +58,8 @@ static void check_gateway_port(const struct remote *remote, struct host *host)
 	if (strchr(gateway, ':'))
 		int_parse(strchr(gateway, ':') + 1, 1, UINT16_MAX, &port);
 	hex = xasprintf("%04X", (unsigned)port);
-	if (!strv_contains(host->facts.ports, hex))
+	if (!strv_contains(host->facts.ports, hex) ||
+	    strv_contains(host->facts.container_ports, hex))
 		return;
 	hint = xasprintf("stop that program (find it there with `ss -lntp sport :%d`), or choose "
 			 "another port with --gateway",
@@ -325,6 +326,18 @@ static int connect_to_cluster(struct bootstrap *bootstrap)
 	return code;
 }
 
+static void name_machines(const struct bootstrap *bootstrap)
+{
+	_cleanup_free_ char *path = context_path(bootstrap->cluster);
+
+	for (size_t i = 0; i < bootstrap->remote.n_hosts; i++) {
+		const struct host *host = &bootstrap->remote.hosts[i];
+
+		if (host->facts.machine)
+			context_add_machine(path, host->destination, host->facts.machine);
+	}
+}
+
 static void print_next_steps(const struct bootstrap *bootstrap)
 {
 	FILE *to = bootstrap->remote.ctl->options.json ? stderr : stdout;
@@ -358,6 +371,7 @@ static int run(struct bootstrap *bootstrap)
 						   ? "installed, created the cluster"
 						   : "created the cluster";
 	code = add_hosts(remote);
+	name_machines(bootstrap);
 	if (!code)
 		print_next_steps(bootstrap);
 	return code;

@@ -23,7 +23,7 @@ struct host_facts {
 	char *architecture; /* as dpkg names it; NULL: unknown */
 	char *nats_server;  /* version of the host's own; NULL: it has none */
 	char **ports;	    /* the TCP ports on which programs listen, as four hex digits */
-	char **udp_ports;
+	char **udp_ports, **container_ports;
 	bool apt, root, lacks_ipv6, docker_snap;
 	int64_t apt_wait_s;    /* the longest wait for the locks of apt; 0: none is held */
 	bool client;	       /* it has the package ployzctl, which conflicts with ployz */

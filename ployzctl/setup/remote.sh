@@ -131,6 +131,13 @@ is_half_installed() {
 	case $(state_of ployz) in half-* | unpacked) ;; *) return 1 ;; esac
 }
 
+# The gateway can wait for such a port. An engine is not started for the question.
+print_container_ports() {
+	for engine in docker podman; do
+		[ ! -d /run/$engine ] || as_root timeout 10 $engine ps --format '{{.Ports}}' 2>/dev/null
+	done | grep -oE ':[0-9]+(-[0-9]+)?->' | grep -oE '[0-9]+' | xargs -r printf 'container-port=%04X\n'
+}
+
 action_probe() {
 	echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(readlink /proc/self/ns/pid)"
 	[ ! -d /run/systemd/system ] || echo "systemd=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')"
@@ -147,6 +154,7 @@ action_probe() {
 	as_root true || return 0
 	echo root=yes
 	! as_root lslocks --raw --output PATH 2>/dev/null | grep -qE '^/var/(lib|cache)/(apt|dpkg)/' || echo apt-wait=$LOCK_WAIT_S
+	print_container_ports
 	print_membership
 }
 
@@ -193,7 +201,7 @@ action_install() {
 		if had_files "$name"; then echo "undo=remove:$name"; else echo "undo=purge:$name"; fi
 	done
 	$installed || apt_fail
-	if [ "$(state_of docker.io)" = installed ] && ! had_files docker.io; then
+	if [ "$(state_of docker.io)" = installed ] && ! grep -qx docker.io "$work/installed" && ! as_root test -e /etc/docker/daemon.json; then
 		enable_live_restore || true
 	fi
 }

@@ -62,7 +62,7 @@ struct engine_kind {
 /* The subset of the daemons' configuration that setup needs. */
 struct site_config {
 	char *engine, *network, *bridge, *subnet, *name, *region, *zone;
-	char *bus, *store_listen, **gateway_http, **gateway_https, *gateway_ipv6;
+	char *bus, *store_listen, **gateway_http, **gateway_https, *gateway_ipv6, *gateway_wait;
 	char *wireguard, *wireguard_device;
 	int64_t wireguard_port;
 };
@@ -195,6 +195,8 @@ void setup_print_json(const struct setup *setup, json_t *result);
 int engine_check(const struct setup *setup, struct failure *failure);
 /* These functions remove only objects that are labelled with this machine's id. */
 int engine_remove_containers(const struct setup *setup, struct failure *failure);
+/* Whether the engine reports a container that publishes the port of this listening address. */
+bool engine_publishes(const struct setup *setup, const char *address);
 /* Adds the names of the engine volumes that Ployz has created to *ret. */
 int engine_list_volumes(const struct setup *setup, char ***ret, struct failure *failure);
 int engine_remove_network(const struct setup *setup, struct failure *failure);

@@ -27,6 +27,7 @@ static const struct config_row rows[] = {
 	ROW("gateway-http", CONFIG_STRV, gateway_http, "*:80"),
 	ROW("gateway-https", CONFIG_STRV, gateway_https, NULL),
 	ROW("gateway-ipv6", CONFIG_STRING, gateway_ipv6, NULL),
+	ROW("gateway-wait", CONFIG_STRING, gateway_wait, NULL),
 	ROW("wireguard", CONFIG_STRING, wireguard, NULL),
 	ROW("wireguard-device", CONFIG_STRING, wireguard_device, "ployz-mesh"),
 	ROW("wireguard-port", CONFIG_INT, wireguard_port, "51820"),

@@ -12,6 +12,45 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_uninit = { rows, sizeof(struct setup_options), NULL };
 
+/* Returns NAMESPACE/VOLUME for a copy that agentd takes for live, or NULL. An engine volume is
+ * named `ployz.NAMESPACE.VOLUME`, and then its generation unless that is 1. */
+static char *live_volume(const char *name)
+{
+	_cleanup_(strv_freep) char **parts = strv_split(name, ".");
+	_cleanup_free_ char *state = NULL;
+	int64_t generation = 1;
+
+	if (strv_count(parts) < 3 ||
+	    (parts[3] && int_parse(parts[3], 1, INT64_MAX, &generation) < 0))
+		return NULL;
+	state = xasprintf(SETUP_STATE "/agentd/" VOLUME_STATE_FILE, parts[1], parts[2],
+			  (long long)generation);
+	return access(state, F_OK) < 0 && errno == ENOENT ? xasprintf("%s/%s", parts[1], parts[2])
+							  : NULL;
+}
+
+/* The copies of an earlier cluster have no state either. */
+static void print_if_live(const struct setup *setup, char *const *all, const char *name)
+{
+	_cleanup_free_ char *volume = live_volume(name);
+	size_t candidates = 0;
+
+	for (; volume && *all; all++) {
+		_cleanup_free_ char *other = live_volume(*all);
+
+		candidates += streq(other, volume);
+	}
+	if (candidates > 1)
+		terminal_line(stderr,
+			      "  %s is one of %zu copies of volume %s; before you go on, find the "
+			      "generation in use with `ployzctl volume ls`",
+			      name, candidates, volume);
+	else if (volume)
+		terminal_line(stderr, "  %s has the live data of volume %s%s", name, volume,
+			      setup->survey.peers ? ", unless another machine has taken its place"
+						  : "");
+}
+
 static void warn_of_volumes(const struct setup *setup)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -26,6 +65,8 @@ static void warn_of_volumes(const struct setup *setup)
 	list = strv_join(volumes, ", ");
 	terminal_line(stderr, "the cluster loses these volumes, which stay in the engine: %s",
 		      list);
+	for (char **name = volumes; *name; name++)
+		print_if_live(setup, volumes, *name);
 	if (setup->survey.peers && machine)
 		terminal_line(stderr,
 			      "  if the machine is still a member, run `ployzctl machine drain %s "

@@ -1,6 +1,8 @@
 /* Refuses a value of a branch if a container would still get the value that it should replace. */
 #include "ployzctl/values/values.h"
 
+#include <string.h>
+
 #include "lib/model/branch-env.h"
 
 /* Returns the value that a service has from this variable, or NULL. A plain text is from the

@@ -1,4 +1,5 @@
 /* Submits one deploy of a command that may have further steps, and follows it to its end. */
+#include "ployzctl/deploy/brief.h"
 #include "ployzctl/volume/volume.h"
 
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
@@ -21,7 +22,11 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 	request->deploy = id;
 	request->from = (char *)ctl->machine;
 	if (!ctl->options.json)
-		terminal_line(stderr, "deploy %s", id);
+		terminal_line(stderr, "%s %s",
+			      outcome_noun(stderr, subject == SUBJECT_VOLUME_SNAPSHOT
+							   ? VERB_SNAPSHOT
+							   : NULL),
+			      id);
 	code = follow_run(ctl, &options, &record);
 	request->deploy = NULL;
 	return (struct submitted){

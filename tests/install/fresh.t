@@ -169,6 +169,8 @@ for machine in $MEMBERS; do
 		"$machine serves it over both families" && systems=$((systems + 1))
 	is "$(nats_version "$machine")" "$(on m1 /usr/lib/ployz/nats-server --version)" "  and runs the package's newer nats-server"
 	is "$(lab_failed "$machine")" '' '  and has no failed unit'
+	is "$(on "$machine" curl -s --unix-socket /run/docker.sock http://engine/info | grep -o '"LiveRestoreEnabled":[a-z]*')" \
+		'"LiveRestoreEnabled":true' '  and a Docker with live-restore'
 	is "$(journal_errors "$machine")" '' '  and no error in the journal' ||
 		diag "$(on "$machine" journalctl --quiet --output=short-precise --unit='ployz*' | grep -C 25 ERR)"
 	diag "$(on "$machine" sh -c '. /etc/os-release; echo "$PRETTY_NAME"')"
@@ -198,6 +200,10 @@ on m3 systemctl --quiet stop ployz-store
 ok 'a store that stops is an error in the journal' within 60 eval 'journal_errors m1 | grep "connect to route"'
 must 'a machine reboots' lab_reboot m3
 ok '  and serves, although it has no IPv6 address now' within 120 eval '[ "$(status_from 10.9.0.3 /)" = 200 ]'
+
+is "$(grep -c '^# ssh://.* is machine [a-z]' "$home/.config/ployz/shop.conf")" 3 'the context knows the machine of each host'
+ok 'a machine is removed' ctl machine rm m3 --force --yes
+is "$(grep -c '@m3' "$home/.config/ployz/shop.conf") $(ctl context ls | grep -c 'admin@m1.*root@m2')" '0 1' '  also from the context'
 
 volume=$(on m2 sh -c 'ls -d /var/lib/docker/volumes/ployz.shop.*')
 on m2 sh -c 'echo kept >"$1/_data/file"' sh "$volume"
