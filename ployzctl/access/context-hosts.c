@@ -10,7 +10,7 @@ static bool lists_host(const char *line, const char *host)
 	_cleanup_(strv_freep) char **words =
 		strstr(line, host) ? strv_split(line, "= \t\r\n") : NULL;
 
-	return strv_count(words) == 2 && streq(words[0], "ssh") && streq(words[1], host);
+	return words && strv_count(words) == 2 && streq(words[0], "ssh") && streq(words[1], host);
 }
 
 /* Deletes the comment on a host, and with `entirely` also its setting. Returns whether there was

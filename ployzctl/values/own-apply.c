@@ -8,7 +8,7 @@
 
 #define HASH_DIGITS 8
 
-struct applying {
+struct substitution {
 	const struct own_values *own;
 	struct values *values;
 	json_t *texts;	 /* the name of a place → its new text */
@@ -16,7 +16,7 @@ struct applying {
 	json_t *secrets; /* the name of a secret → the fields that the manifest uses */
 };
 
-static void applying_clear(struct applying *a)
+static void substitution_clear(struct substitution *a)
 {
 	json_decref(a->texts);
 	json_decref(a->secrets);
@@ -47,7 +47,7 @@ static void refer(struct setting *setting, const char *secret, const char *field
 /* --- the new texts */
 
 /* Returns the text with the own variables in it, or NULL if it has none. */
-static char *interpolate(const struct applying *a, const struct place *place)
+static char *interpolate(const struct substitution *a, const struct place *place)
 {
 	_cleanup_(secret_text_freep) char *text =
 		place->uses ? xstrdup(place_text(a->values, place)) : NULL;
@@ -77,7 +77,7 @@ static bool uses_variable(const struct place *place, const char *name)
 }
 
 /* A word of a command becomes a variable, as in the translation. */
-static char *seal_word(const struct applying *a, const struct place *place)
+static char *seal_word(const struct substitution *a, const struct place *place)
 {
 	struct service *service = place->service;
 	char *key = xasprintf("PLOYZ_WORD_%zu", strv_count(service->expand) + 1);
@@ -93,7 +93,7 @@ static char *seal_word(const struct applying *a, const struct place *place)
 	return name;
 }
 
-static void find_text(struct applying *a, const struct place *place)
+static void find_text(struct substitution *a, const struct place *place)
 {
 	const char *service = place->service->name,
 		   *key = place->setting ? place->setting->key : "";
@@ -116,7 +116,7 @@ static void find_text(struct applying *a, const struct place *place)
 }
 
 /* seal_word() moves the variables of a service, but its words follow them in the list. */
-static void find_texts(struct applying *a)
+static void find_texts(struct substitution *a)
 {
 	_cleanup_(places_clear) struct places places = places_list(a->values);
 
@@ -127,7 +127,7 @@ static void find_texts(struct applying *a)
 /* --- the secrets */
 
 /* Returns whether the branch has its own version of this file. */
-static bool take_file(const struct applying *a, const struct place *place)
+static bool take_file(const struct substitution *a, const struct place *place)
 {
 	struct setting *setting = place->setting;
 
@@ -149,7 +149,7 @@ static bool take_file(const struct applying *a, const struct place *place)
 	return false;
 }
 
-static int take_field(const struct applying *a, const struct place *place)
+static int take_field(const struct substitution *a, const struct place *place)
 {
 	struct setting *setting = place->setting;
 	const char *text = json_string_value(json_object_get(a->texts, place->name));
@@ -172,7 +172,7 @@ static int take_field(const struct applying *a, const struct place *place)
 }
 
 /* Each secret keeps only the fields in use, so that the branch stores no value that it replaces. */
-static int make_secrets(const struct applying *a)
+static int make_secrets(const struct substitution *a)
 {
 	_cleanup_(places_clear) struct places places = places_list(a->values);
 	const char *name = NULL;
@@ -229,11 +229,11 @@ static void record_fixed(const struct own_values *own, json_t *uses)
 
 int own_apply(const struct own_values *own, struct values *values)
 {
-	_cleanup_(applying_clear) struct applying a = { .own = own,
-							.values = values,
+	_cleanup_(substitution_clear) struct substitution a = { .own = own,
+								.values = values,
 
-							.texts = json_object(),
-							.secrets = json_object() };
+								.texts = json_object(),
+								.secrets = json_object() };
 
 	if (!own->readable.count && !own->sealed.count && !own->secrets && !own->is_unread)
 		return 0;

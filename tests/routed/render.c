@@ -119,7 +119,7 @@ static void test_trust(void)
 		"\ttcp-request connection reject if { sc2_conn_cur gt 19900 }\n",
 		"\thttp-request allow if { fe_conn(gateway) le 100 } !{ var(txn.timeout) -m found "
 		"}\n",
-		"\thttp-request del-header forwarded -m sub unless trusted\n",
+		"\thttp-request del-header forwarded -m sub\n",
 		"\thttp-request add-header X-Forwarded-Proto http unless { "
 		"req.fhdr(x-forwarded-proto) -m found }\n",
 	};
