@@ -234,9 +234,8 @@ static int print_shared(const struct project *project, const char *source)
 	return other.head_code;
 }
 
-static int adapt_to_branch(struct project *project)
+static int adapt_to_branch(struct project *project, const struct lineage *lineage)
 {
-	const struct lineage *lineage = project->head->lineage;
 	struct manifest *manifest = project->manifest;
 	int code = 0;
 
@@ -267,8 +266,9 @@ static int choose_values(struct project *project)
 	for (size_t i = 0; i < c->n_secrets; i++)
 		values_make(&project->values, c->secrets[i].name, c->secrets[i].value,
 			    c->secrets[i].size);
-	code = project->own.reader ? adapt_to_branch(project)
-				   : manifest_file_adapt(project->manifest, c->ns, NULL);
+	code = project->own.reader && project->head
+		       ? adapt_to_branch(project, project->head->lineage)
+		       : manifest_file_adapt(project->manifest, c->ns, NULL);
 	if (!code && !project->own.reader && project->head && project->head->lineage)
 		code = own_check_removed(&project->reader, project->head->lineage);
 	if (code)

@@ -32,14 +32,8 @@ static int choose(struct project *project, const struct answers *answers)
 
 		if (answer->failure.code == FAILURE_NOT_READY)
 			return session_report(&answer->failure);
-		if (!answer->value && answer->failure.cause != CAUSE_UNAUTHORISED) {
+		if (!answer->value && answer->failure.cause != CAUSE_UNAUTHORISED)
 			strv_push(&project->takeover.unsearched, xstrdup(answer->machine));
-			terminal_line(stderr,
-				      "warning: cannot check whether Compose has data of this "
-				      "project on machine %s: %s",
-				      answer->machine,
-				      answer->failure.message ?: "it does not answer");
-		}
 		if (rank_of(answer->value) > rank_of(best)) {
 			best = answer->value;
 			equal = NULL;
@@ -303,6 +297,12 @@ int takeover_prepare(struct project *project)
 
 	for (size_t i = 0; c->project && !code && i < project->manifest->n_services; i++)
 		code = check_anonymous(project, project->manifest->services[i].name);
+	for (char **machine = project->takeover.unsearched;
+	     project->manifest->n_volumes && machine && *machine; machine++)
+		terminal_line(stderr,
+			      "warning: cannot check whether Compose has data of this project on "
+			      "machine %s: its agentd or its engine does not answer",
+			      *machine);
 	if (code || !found)
 		return code;
 	add_sources(project, found);
