@@ -160,7 +160,7 @@ fails 'also gets it in the file /app/.env; .*secret set copy/compose-file-env' c
 set_secret copy/compose-file-env PASSWORD=own
 must ctl branch site copy --env PASSWORD=own
 must ctl exec copy/web -- sh -c 'cat /app/.env; env'
-lacks =old
+lacks '=old'
 set_secret copy/compose-env-web '{"HOST":"own","URL":"whole"}'
 must ctl deploy --namespace copy
 must ctl exec copy/web -- env
