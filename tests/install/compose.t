@@ -26,9 +26,12 @@ visit() {
 	done
 }
 
+has_accepted() { # has_accepted COUNT
+	[ "$(wc -l <"$work/accepted")" -ge "$1" ]
+}
+
 takes_rows() {
-	accepted=$(wc -l <"$work/accepted")
-	within 120 eval '[ "$(wc -l <"$work/accepted")" -gt $((accepted + 5)) ]'
+	within 120 has_accepted $(($(wc -l <"$work/accepted") + 6))
 }
 
 longest_gap() { # longest_gap FIRST-LINE
