@@ -72,7 +72,7 @@ within 60 grep -q '^heal: 1 slot moved' "$work/heals" || wrong 'heal does not re
 end_pid "$heals"
 case_result 'the replicas are back within 75 s, although another lease is held' "$work/heals"
 is "$(slots_on single m3) $(slots_on busy m3)" '1 1' 'the stop-first service and the held namespace are unchanged'
-like "$(ctl doctor 2>&1 | tr -s '\n ' ' ')" 'if it is dead, run `ployzctl heal --unreachable-for 0s`' 'doctor offers heal'
+like "$(ctl doctor 2>&1 | tr -s '\n ' ' ')" 'if it is dead, run `ployzctl failover m3`' 'doctor offers the failover'
 
 ctl_start "$work/waiter" heal --unreachable-for 30s --wait 5m
 within 60 grep -q '^waiting up to .* namespace busy' "$work/waiter" || wrong 'it does not name the holder'
