@@ -63,7 +63,7 @@
 #   make check-crash     inject every fault into every phase of a deploy; about 30 minutes
 #   make check-model     verify the models of the deploy protocol, with all their bounds and mutations
 #   make check-mutants   count the random mutants of FILES that the quick tests detect
-#   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
+#   make fuzz            fuzz the parsers of untrusted input (tests/unit/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
@@ -126,13 +126,13 @@ LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -lm -pthread
 
 LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c))
 BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
-# tests/PROGRAM/NAME.c and tests/libployz/NAME.c are TAP programs.
-TEST_SOURCES := $(wildcard $(patsubst %,tests/%/*.c,$(PROGRAMS) libployz))
+# tests/unit/PROGRAM/NAME.c and tests/unit/libployz/NAME.c are TAP programs.
+TEST_SOURCES := $(wildcard $(patsubst %,tests/unit/%/*.c,$(PROGRAMS) libployz))
 TESTS := $(patsubst %.c,$(BUILD)/%,$(TEST_SOURCES))
 # tests/tool/NAME.c is a program that tests use.
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
 TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
-# The programs of an imagined later version, which has one more feature and a manifest key that needs it (tests/next).
+# The programs of an imagined later version, which has one more feature and a manifest key that needs it (tests/lib/next).
 NEXT := $(BUILD)/next
 NEXT_BINARIES := $(addprefix $(NEXT)/bin/,$(PROGRAMS))
 NEXT_OBJECTS := $(NEXT)/feature.o $(NEXT)/manifest.o
@@ -187,24 +187,24 @@ $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 $(BUILD)/bin/open-store $(NEXT)/bin/open-store: meshd/units/open-store
 	@install -D $< $@
 
-# A test such as tests/routed/table.c is linked with the objects of routed, whose main is renamed to program_main.
+# A test such as tests/unit/routed/table.c is linked with the objects of routed, whose main is renamed to program_main.
 program_of = $(filter $(PROGRAMS),$(sort $(firstword $(subst /, ,$(1))) $(firstword $(subst -, ,$(1)))))
 program_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
 
 $(BUILD)/%.guest.o: $(BUILD)/%.o
 	@$(OBJCOPY) --redefine-sym main=program_main $< $@
 
-# The tests of leased run rollouts in the simulated cluster of tests/rollouts/.
-$(filter $(BUILD)/tests/leased/%,$(TESTS)): $(call objects,tests/rollouts)
+# The tests of leased run rollouts in the simulated cluster of tests/lib/rollouts/.
+$(filter $(BUILD)/tests/unit/leased/%,$(TESTS)): $(call objects,tests/lib/rollouts)
 
-$(TESTS): $(BUILD)/tests/%: $(BUILD)/tests/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
+$(TESTS): $(BUILD)/tests/unit/%: $(BUILD)/tests/unit/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
 
-$(NEXT)/lib/base/features.def: lib/base/features.def tests/next/features.def
+$(NEXT)/lib/base/features.def: lib/base/features.def tests/lib/next/features.def
 	@mkdir -p $(@D) && cat $^ >$@
 $(NEXT)/feature.c: lib/base/feature.c
 	@install -D -m 644 $< $@
-$(NEXT)/manifest.c: tests/next/manifest.sed lib/model/manifest.c
+$(NEXT)/manifest.c: tests/lib/next/manifest.sed lib/model/manifest.c
 	@mkdir -p $(@D) && sed -f $^ >$@
 $(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
 	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
@@ -215,11 +215,11 @@ $(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/l
 $(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
 
 # These headers define fakes that replace functions of the library.
-$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
+$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|unit/fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
-$(BUILD)/tests/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
+$(BUILD)/tests/unit/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 # This test fakes the store.
-$(BUILD)/tests/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
+$(BUILD)/tests/unit/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
 
 $(TOOL_SCRIPTS): $(BUILD)/tool/%: tests/lib/%
 	@install -D $< $@
@@ -247,15 +247,15 @@ $(BUILD)/tool/linger: LIBS += -lnettle
 $(BUILD)/tool/testsvc: tests/tool/testsvc.c tests/tool/wire.h
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) -I. -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
-$(BUILD)/tests/rivals/service: tests/rivals/service.c
+$(BUILD)/tests/bench/rivals-lab/service: tests/bench/rivals-lab/service.c
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
 
-# tests/fuzz/NAME.c is a libFuzzer target; tests/fuzz/DAEMON-NAME.c may use that daemon's files, in which main is
+# tests/unit/fuzz/NAME.c is a libFuzzer target; tests/unit/fuzz/DAEMON-NAME.c may use that daemon's files, in which main is
 # renamed. clang builds them in a separate directory, with sanitizers. A function that a target defines, such as a fake
 # peer, replaces the product's function of the same name.
 FUZZ := $(BUILD)/fuzz
-FUZZERS := $(patsubst tests/fuzz/%.c,$(FUZZ)/%,$(wildcard tests/fuzz/*.c))
+FUZZERS := $(patsubst tests/unit/fuzz/%.c,$(FUZZ)/%,$(wildcard tests/unit/fuzz/*.c))
 FUZZ_SAN := address,undefined
 FUZZ_CFLAGS := -std=gnu11 $(WARNINGS) -O2 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,$(FUZZ_SAN) \
 	-fno-sanitize-recover=all -fprofile-instr-generate -fcoverage-mapping
@@ -271,7 +271,7 @@ $(foreach program,$(PROGRAMS),$(FUZZ)/obj/$(program)/$(program).o): FUZZ_MAIN :=
 $(FUZZ)/obj/libployz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard lib/*/*.c))
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-$(FUZZ)/obj/fuzz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard tests/fuzz/lib/*.c))
+$(FUZZ)/obj/fuzz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard tests/unit/fuzz/lib/*.c))
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
 fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
@@ -279,7 +279,7 @@ $(patsubst %,$(FUZZ)/obj/%.a,$(PROGRAMS)): $(FUZZ)/obj/%.a: $$(call fuzz_objects
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
 # mem_exhausted() is wrapped because it calls _exit(), which libFuzzer would not report.
-$(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(addsuffix .a,$$(call program_of,$$*))) \
+$(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/unit/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(addsuffix .a,$$(call program_of,$$*))) \
 		$(FUZZ)/obj/fuzz.a $(FUZZ)/obj/libployz.a
 	$(call say,LD,$@)clang -fsanitize=fuzzer,$(FUZZ_SAN) -fprofile-instr-generate \
 		-Wl,--wrap=mem_exhausted,--allow-multiple-definition -o $@ $< -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LIBS)
@@ -362,35 +362,35 @@ dist:
 
 # The last line has the totals.
 check-install: prepare-install
-	@BUILD=$(BUILD) tests/install/run
+	@BUILD=$(BUILD) tests/hosts/install/run
 
 check-arm64:
 	@tests/setup/packages -l $(LOG) build run check system arm64
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) tests/arm64/run
+	@BUILD=$(BUILD) tests/soak/arm64/arm64.t
 
 # Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { \
+	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { \
 		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
 
 # The short form runs a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: prepare-lab-short
-	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
+	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
 		examples/feeds/image --tar >/dev/null; }
-	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
+	@BUILD=$(BUILD) tests/hosts/lab/run $(RELEASES)
 
 check-units: prepare-units
-	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
+	@BUILD=$(BUILD) tests/run quick tests/hosts/units/units.t tests/hosts/units/mesh.t tests/hosts/units/installed.t
 
 # Tests the mesh device in a virtual machine whose kernel has WireGuard, and both engines on Debian 13's kernel.
 check-kernel: prepare-kernel
 	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
-	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
-	@BUILD=$(BUILD) PATIENCE_S=3000 tests/run tests/system/kernel-engines.t
+	@BUILD=$(BUILD) tests/run quick tests/hosts/kernel/kernel.t
+	@BUILD=$(BUILD) PATIENCE_S=3000 tests/run tests/hosts/kernel/kernel-engines.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
 check-hostile: prepare-hostile
@@ -406,20 +406,20 @@ check-thread:
 
 # Runs the example application on three machines with real engines. The last line has the totals.
 check-real: prepare-real
-	@BUILD=$(BUILD) tests/real/run
+	@BUILD=$(BUILD) tests/cluster/feeds/feeds.t
 
 check-blog: prepare-blog
-	@BUILD=$(BUILD) tests/blog/run
+	@BUILD=$(BUILD) tests/cluster/blog/blog.t
 
 check-desk: prepare-desk
-	@BUILD=$(BUILD) tests/desk/run
+	@BUILD=$(BUILD) tests/cluster/desk/desk.t
 
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
 # part of these totals. The short form runs a selection of the faults. CASES with
 # a step such as branch-thaw are for captures.t.
-VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby partial cuts cuts-btrfs distance failover lost-machine rewind clone slow-engine in-place in-place-btrfs half-full descent restored-store advice risk confirmed contents writers freezes image-data reboots pools engines archives ssh oracle)
-HELPER_TESTS := tests/ployz-volume/trees.t tests/volumes/old-rsync.t
-CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
+VOLUME_TESTS := $(patsubst %,tests/cluster/volumes/%.t,faults captures postgres branch migrate standby partial cuts cuts-btrfs distance failover lost-machine rewind clone slow-engine in-place in-place-btrfs half-full descent restored-store advice risk confirmed contents writers freezes image-data reboots pools engines archives ssh oracle)
+HELPER_TESTS := tests/program/ployz-volume/trees.t tests/cluster/volumes/old-rsync.t
+CASES_TEST = tests/cluster/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
 check-volumes check-volumes-short: prepare-volumes-short
@@ -432,71 +432,71 @@ check-histories: MINUTES ?= 10
 check-histories:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) PREDICTIONS=$(PREDICTIONS) tests/histories/run
+	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) PREDICTIONS=$(PREDICTIONS) tests/soak/histories/histories.t
 
 # Damages the files of a store, and puts a store back in time. The last line has the totals.
 check-damage: prepare-damage
-	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/damage/run
+	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/soak/damage/damage.t
 
 # Runs the same cases on each kind of host, then prints the totals.
 check-hosts: prepare-hosts
 	@tests/setup/tree programs sid >/dev/null && tests/setup/tree machine 12 >/dev/null
-	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/*.t)
+	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/platforms/*.t)
 
 # Tests certificates and route options, then prints the totals.
 check-https-short: export FAULTS :=
 check-https check-https-short: prepare-https-short
-	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/https/*.t)
+	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/cluster/https/*.t)
 
 check-edge: prepare-edge
-	@BUILD=$(BUILD) COUNT=edge tests/crash $(wildcard tests/edge/*.t)
+	@BUILD=$(BUILD) COUNT=edge tests/crash $(wildcard tests/cluster/edge/*.t)
 
 check-daily: prepare-daily
-	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
+	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/cluster/commands/*.t)
 
 check-regions: prepare-regions
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/regions/traffic.t
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/soak/regions/traffic.t
 
 check-unattended: prepare-unattended
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
-	@BUILD=$(BUILD) tests/unattended/run
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/cluster/schedules/*.t)
+	@BUILD=$(BUILD) tests/soak/schedules/faults.t
 
 check-slow: prepare-slow
-	@BUILD=$(BUILD) tests/contain 5400 tests/slow/run
+	@BUILD=$(BUILD) tests/contain 5400 tests/soak/slow/slow.t
 
 check-incidents:
 	@tests/setup/packages -l $(LOG) build run check daily
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) tests/incidents/run
+	@BUILD=$(BUILD) tests/soak/incidents/incidents.t
 
 # Tests off-site backups, then prints the totals.
 check-offsite: prepare-offsite
 	@tests/setup/conda $(BUILD)/conda
 	@examples/blog/image --tar >/dev/null
-	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/offsite/*.t)
+	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/cluster/offsite/*.t)
 
 # Runs the tests for operators that are programs, then prints the totals.
 check-agents: prepare-agents
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/agents $(BUILD)/clients
-	@BUILD=$(BUILD) tests/agents/run
+	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/agents $(BUILD)/clients
+	@BUILD=$(BUILD) tests/cluster/agents/run
 
 setup-browser: prepare-ui
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/ui $(BUILD)/browser
+	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/ui $(BUILD)/browser
 
 check-ui: prepare-ui setup-browser
-	@BUILD=$(BUILD) tests/ui/run
+	@BUILD=$(BUILD) tests/cluster/ui/run
 
 screenshots: setup-browser
 	@examples/feeds/image --tar >/dev/null
-	@BUILD=$(BUILD) tests/contain 900 tests/ui/screenshots
+	@BUILD=$(BUILD) tests/contain 900 tests/cluster/ui/screenshots
 
 check-compose: prepare-compose
 	@tests/setup/compose $(BUILD)/compose
-	@BUILD=$(BUILD) $(if $(CORPUS),tests/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/compose/*.t))
-	@$(if $(CORPUS)$(PROJECTS),:,BUILD=$(BUILD) tests/versus/run)
+	@BUILD=$(BUILD) $(if $(CORPUS),tests/cluster/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/cluster/compose/*.t))
+	@$(if $(CORPUS)$(PROJECTS),:,BUILD=$(BUILD) tests/cluster/versus/versus.t)
 
 check-versus: prepare-compose
-	@BUILD=$(BUILD) tests/versus/run
+	@BUILD=$(BUILD) tests/cluster/versus/versus.t
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: prepare-release
@@ -505,13 +505,13 @@ check-release: prepare-release
 # Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
 check-sanitizers: prepare-sanitizers
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
-	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e/deploy.t tests/system/three-machines.t \
-		tests/daily/commands.t
+	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/cluster/deploy/deploy.t tests/cluster/deploy/three-machines.t \
+		tests/cluster/commands/commands.t
 
 # Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
 RUNS ?= 1000000
 check-rollouts: prepare-rollouts
-	@$(BUILD)/tests/leased/rollouts $(RUNS) $(SEED)
+	@$(BUILD)/tests/unit/leased/rollouts $(RUNS) $(SEED)
 
 # Runs every case of every fault test, then prints the totals.
 check-crash: setup-check
@@ -523,11 +523,11 @@ MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containe
 	dev-podman deploys-machines three-machines first-packet peers)
 check-machines: prepare-machines
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/system/full-store.t
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/cluster/store/full-store.t
 
 # Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
 # form runs a selection of the cases.
-MESH_TESTS := $(wildcard tests/system/mesh-*.t)
+MESH_TESTS := $(wildcard tests/cluster/mesh/mesh-*.t)
 check-mesh: prepare-mesh-short
 	@BUILD=$(BUILD) COUNT=mesh tests/crash $(MESH_TESTS)
 
@@ -536,7 +536,7 @@ check-mesh-short: prepare-mesh-short
 
 # Tests the replicated store with both versions of nats-server, then prints the totals. The short form runs a selection
 # of the cases.
-QUORUM_TESTS := $(wildcard tests/system/quorum-*.t)
+QUORUM_TESTS := $(wildcard tests/cluster/store/quorum-*.t)
 check-quorum-short: export FAULTS :=
 check-quorum check-quorum-short: prepare-quorum-short
 	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
@@ -544,7 +544,7 @@ check-quorum check-quorum-short: prepare-quorum-short
 # Explores each SPIN model of the deploy protocol completely within its bounds, then prints the totals.
 check-model:
 	@tests/setup/packages -l $(LOG) build check
-	@tests/model/run
+	@tests/tree/model/run
 
 # Runs the quick tests against N random mutants of FILES, chosen by SEED, then prints the totals. tests/mutants has the
 # defaults.
@@ -557,21 +557,21 @@ setup-fuzz:
 
 fuzz: setup-fuzz
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
-	@BUILD=$(BUILD) tests/fuzz/run
+	@BUILD=$(BUILD) tests/unit/fuzz/run
 
 fuzz-corpus: setup-fuzz
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
-	@BUILD=$(BUILD) tests/fuzz/run keep
+	@BUILD=$(BUILD) tests/unit/fuzz/run keep
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
-bench-filter: $(BUILD)/tests/agentd/filter
-bench-peers: $(BUILD)/tests/meshd/device
+bench-filter: $(BUILD)/tests/unit/agentd/filter
+bench-peers: $(BUILD)/tests/unit/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet bench-release: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-rivals:
 	@tests/setup/packages -l $(LOG) build run system rivals
-	@$(MAKE) --no-print-directory --silent $(PARALLEL) TERSE=yes all $(BUILD)/tests/rivals/service
+	@$(MAKE) --no-print-directory --silent $(PARALLEL) TERSE=yes all $(BUILD)/tests/bench/rivals-lab/service
 	@BUILD=$(BUILD) tests/bench/rivals
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship release,$*),example) \

@@ -13,7 +13,7 @@
 #define SEARCH_BYTES_PER_USEC 400U
 #define SEARCH_REMOTE_BYTES_PER_USEC 50U
 /* The round trips of a final pass, and those of the rollout's commands during a pause.
- * tests/volumes/distance.t compares them with real pauses. */
+ * tests/cluster/volumes/distance.t compares them with real pauses. */
 #define PASS_ROUND_TRIPS 12U
 #define STREAM_ROUND_TRIPS 2U
 #define STOP_ROUND_TRIPS 25U

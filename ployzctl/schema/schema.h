@@ -1,6 +1,6 @@
 /* The verb `schema`: it shows the tables of the codec, as text and as JSON Schemas (draft-07, which
  * most editors support). The files *.json are copies of its output, because a cross-build cannot
- * run ployzctl; `UPDATE=1 tests/ployzctl/schemas.t` rewrites them.
+ * run ployzctl; `UPDATE=1 tests/program/ployzctl/schemas.t` rewrites them.
  *
  * It may use ployzctl/, diagnosis/, project/, cluster/, inspect/, overview/, offsite/, protect/
  * and lib/. */

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # the test and tests/lib/lab.sh set the variables
-# The functions with which tests/real, tests/blog and tests/desk run an example on three machines with real engines.
+# The functions with which tests/cluster/feeds, tests/cluster/blog and tests/cluster/desk run an example on three machines with real engines.
 # Sourced after tests/lib/apart.sh.
 
 # A machine that cannot run such a test fails it.

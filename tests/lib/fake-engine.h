@@ -4,7 +4,7 @@
 #define PLOYZ_TESTS_FAKE_ENGINE_H
 
 #include "agentd/agentd.h"
-#include "tests/fuzz/fake/http.h"
+#include "tests/unit/fuzz/fake/http.h"
 
 static struct agentd *agentd;
 

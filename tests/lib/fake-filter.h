@@ -3,7 +3,7 @@
 #ifndef PLOYZ_TESTS_FAKE_FILTER_H
 #define PLOYZ_TESTS_FAKE_FILTER_H
 
-#include "tests/fuzz/fake/projection.h"
+#include "tests/unit/fuzz/fake/projection.h"
 #include "tests/lib/fake-ask.h"
 
 #include <nftables/libnftables.h>

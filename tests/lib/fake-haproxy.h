@@ -1,11 +1,11 @@
 /* A fake HAProxy and its master in the test's process, which replace routed/haproxy.c. It loads
  * routed's files, executes routed's commands and reports its state. Include it once in a test,
- * after tests/fuzz/fake/loop.h. */
+ * after tests/unit/fuzz/fake/loop.h. */
 #ifndef PLOYZ_TESTS_LIB_FAKE_HAPROXY_H
 #define PLOYZ_TESTS_LIB_FAKE_HAPROXY_H
 
 #include "routed/routed.h"
-#include "tests/fuzz/fake/loop.h"
+#include "tests/unit/fuzz/fake/loop.h"
 
 #define MASTER "run/haproxy-master.sock"
 #include "tests/lib/fake-sessions.h"

@@ -37,7 +37,7 @@ launcher_start() {
 	cp "$ssh_dir/known" "$station_home/.ssh/known_hosts"
 	start "$work/agent.log" ssh-agent -D -a "$station/run/agent"
 	station_pids="$sshd_pid $started"
-	start "$work/station.log" env LAB_ENGINE=docker tests/volumes/engine "$station/run/docker.sock"
+	start "$work/station.log" env LAB_ENGINE=docker tests/cluster/volumes/engine "$station/run/docker.sock"
 	station_pids="$station_pids $started"
 	echo 1 >/proc/sys/net/ipv4/ip_forward
 	within 90 "$station/env" docker info && within 30 "$station/env" ssh-add "$ssh_dir/user" &&

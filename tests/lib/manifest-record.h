@@ -1,4 +1,4 @@
-/* Records the manifests that a test parses, for tests/agents/schemas.t. With the variable
+/* Records the manifests that a test parses, for tests/cluster/agents/schemas.t. With the variable
  * MANIFEST_RECORDS, each call of manifest_parse() appends a line of JSON to that file. */
 #ifndef PLOYZ_TESTS_MANIFEST_RECORD_H
 #define PLOYZ_TESTS_MANIFEST_RECORD_H

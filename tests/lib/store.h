@@ -10,9 +10,9 @@
 
 #include "lib/store/stream.h"
 #include "lib/store/streams.h"
-#include "tests/fuzz/fake/bus.h"
-#include "tests/fuzz/fake/log.h"
-#include "tests/fuzz/fake/loop.h"
+#include "tests/unit/fuzz/fake/bus.h"
+#include "tests/unit/fuzz/fake/log.h"
+#include "tests/unit/fuzz/fake/loop.h"
 
 #define STORE_STREAMS 8
 #define STORE_ENTRIES 2048

@@ -18,8 +18,8 @@
 
 #include "agentd/agentd.h"
 #include "agentd/image/resolve.h"
-#include "tests/fuzz/fake/loop.h"
-#include "tests/fuzz/fake/projection.h"
+#include "tests/unit/fuzz/fake/loop.h"
+#include "tests/unit/fuzz/fake/projection.h"
 #include "tests/lib/fake-daemon.h"
 #include "tests/lib/fake-engine.h"
 #include "tests/lib/fake-flush.h"

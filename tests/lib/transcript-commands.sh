@@ -1,4 +1,4 @@
-# Shell functions for the commands in tests/transcripts/.
+# Shell functions for the commands in tests/program/transcripts/.
 
 # last_request KEY: the JSON value of a field of the most recent request to a daemon.
 last_request() {

@@ -11,7 +11,7 @@
 # shellcheck disable=SC2154,SC2317,SC2034 # the libraries set variables, and the steps use the definitions
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
-. tests/lab/lab.sh
+. tests/hosts/lab/lab.sh
 . tests/release/views.sh
 . tests/release/copies.sh
 . tests/release/unattended.sh

@@ -180,7 +180,7 @@ die "cannot find a valid manifest among the release's examples\n" unless $valid;
 
 my $new_schemas = schemas($NEW);
 my %compared;
-# ployzctl adds these fields to its output, and no schema has them. dev.t and tests/ployzctl/older.c check them.
+# ployzctl adds these fields to its output, and no schema has them. dev.t and tests/unit/ployzctl/older.c check them.
 my %ADDED = map { $_ => 1 } qw(head.manifest lease.life machine.quorum resolved.sequence route_list.sequence route_view.trouble);
 $new_schemas->{machine} //= { map { %{ $new_schemas->{$_} } } qw(member machine_facts) };
 

@@ -39,7 +39,7 @@ sub replay {
 	must('cp', '-al', "$tree/.", $copy);
 	unlink "$copy/$file";
 	spew("$copy/$file", $transcript);
-	# `next` has the programs of tests/next, which were built with them.
+	# `next` has the programs of tests/lib/next, which were built with them.
 	for my $directory (qw(bin next)) {
 		symlink $programs =~ s/bin$/$directory/r, "$copy/build/$directory" or die "cannot link $programs: $!\n";
 	}
@@ -141,8 +141,8 @@ for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-
 	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd timerd ployz-volume open-store /mr);
 }
 must('cp', 'tests/lib/fake-program.pl', "$tree/tests/lib");
-my %tests = map { slurp($_) =~ m{transcript\.pl (tests/transcripts/\S+)} ? ($1 => $_) : () } glob "$tree/tests/{,*/}*.t";
-my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/transcripts/*" or die "the release has no transcripts\n";
+my %tests = map { slurp($_) =~ m{transcript\.pl (tests/\S+\.txt)} ? ($1 => $_) : () } glob "$tree/tests/{,*/,program/*/}*.t";
+my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/{,program/}transcripts/*" or die "the release has no transcripts\n";
 for my $file (@files) {
 	my $test = $tests{$file} // die "cannot find the test that runs $file\n";
 	my $recorded = slurp("$tree/$file") =~ s/^< GET \/version 200 \K\{\}$/{Version:"20.10"}/mgr;

@@ -1,4 +1,4 @@
-/* Appends control characters to the strings of wire objects, for tests/ployzctl/text.t.
+/* Appends control characters to the strings of wire objects, for tests/program/ployzctl/text.t.
  *
  *   poison SEED [KEPT]...
  *

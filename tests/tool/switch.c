@@ -1,4 +1,4 @@
-/* Runs the Ethernet switch of `ployzctl dev` for the machines of tests/lab.
+/* Runs the Ethernet switch of `ployzctl dev` for the machines of tests/hosts/lab.
  *
  * It reads one command at a time from standard input, and answers "ok" or the error:
  *

@@ -2,7 +2,7 @@
 # Tests the model and the judge of predictions of `make check-histories`, and that a run which cannot start does not pass.
 use strict;
 use warnings;
-use lib 'tests/histories';
+use lib 'tests/soak/histories';
 use Forecast;
 use Model;
 use Test::More;
@@ -159,7 +159,7 @@ for my $first (0, 21013) {
 for ([ PATTERNS => 'typo' ], [ MINUTES => 'ten' ], [ SEED => '-1' ], [ PREDICTIONS => 'many' ]) {
 	my ($variable, $value) = @$_;
 	local $ENV{$variable} = $value;
-	my $output = `tests/histories/run 2>&1`;
+	my $output = `tests/soak/histories/histories.t 2>&1`;
 	isnt $?, 0, "$variable=$value fails";
 	like $output, qr/^histories: ops=0 refused=0 violations=1 predictions=0\n\z/m, 'and the last line shows it';
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Verifies the models of the deploy protocol (tests/model/*.pml) with SPIN. Each model is explored completely within the
-# bounds in tests/model/rows. Its properties must hold, all its marked states must be reached, and each mutation must be
+# Verifies the models of the deploy protocol (tests/tree/model/*.pml) with SPIN. Each model is explored completely within the
+# bounds in tests/tree/model/rows. Its properties must hold, all its marked states must be reached, and each mutation must be
 # caught.
 #
 #   MODEL=whole    every row, not only the quick ones
@@ -25,7 +25,7 @@ begin() {
 	*) optimize=-O2 ;;
 	esac
 	mkdir -p "$begin_dir"
-	start "$begin_dir/report" tests/model/verify "$begin_dir" "tests/model/$begin_model.pml" $optimize "$@"
+	start "$begin_dir/report" tests/tree/model/verify "$begin_dir" "tests/tree/model/$begin_model.pml" $optimize "$@"
 	eval "pid_${begin_dir##*/}=$started"
 }
 
@@ -67,7 +67,7 @@ $( [ "${errors:-0}" = 0 ] || trail "${judge_dir##*/}" "$@")"
 }
 
 # `#` begins a comment; the rest is rows.
-grep -v '^#' tests/model/rows | awk -v whole="${MODEL-}" '$1 == "quick" || whole == "whole"' >"$work/rows"
+grep -v '^#' tests/tree/model/rows | awk -v whole="${MODEL-}" '$1 == "quick" || whole == "whole"' >"$work/rows"
 total=$(wc -l <"$work/rows")
 row() {
 	sed -n "$1p" "$work/rows"

@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# Every verb that `ployzctl help` lists is run by a command in tests/transcripts/, and a test runs every transcript.
+# Every verb that `ployzctl help` lists is run by a command in tests/program/transcripts/, and a test runs every transcript.
 use strict;
 use warnings;
 use Test::More;
@@ -40,10 +40,10 @@ for (
 	is(join(',', verbs_in($_->[0])), $_->[1], 'the check reads ' . $_->[0] =~ s/\s+/ /gr);
 }
 
-my @transcripts = glob 'tests/transcripts/*.txt';
+my @transcripts = glob 'tests/program/transcripts/*.txt';
 my %run = map { $_ => 1 } map { verbs_in(slurp($_)) } @transcripts;
 is(join(', ', grep { !$run{$_} } sort keys %verbs), '', 'every verb has a transcript');
 
-my %replayed = map { $_ => 1 } map { slurp($_) =~ m{transcript\.pl (tests/transcripts/\S+)}g } glob 'tests/ployzctl/*.t';
+my %replayed = map { $_ => 1 } map { slurp($_) =~ m{transcript\.pl (tests/program/transcripts/\S+)}g } glob 'tests/program/ployzctl/*.t';
 is(join(', ', grep { !$replayed{$_} } @transcripts), '', 'every transcript has a test');
 done_testing();

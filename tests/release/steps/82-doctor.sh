@@ -3,7 +3,7 @@
 # Runs the commands that `doctor` recommends for the upgraded cluster. No problem may remain.
 
 # The step for a volume without a backup needs a repository. The later steps need the release's nats-server, so
-# tests/install/upgrade.t takes the step that changes it.
+# tests/hosts/install/upgrade.t takes the step that changes it.
 ctl m1 --json doctor | grep -Ev '"kind":"(volume-unprotected|nats-unmaintained)"' |
 	grep -o '`ployzctl [^`]*`' | tr -d '`' | awk '!seen[$0]++' >"$work/advice"
 while read -r advice <&4; do

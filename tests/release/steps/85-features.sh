@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
 # Features with a machine that is down, with downgraded daemons, and with a machine of the release that joins. The
-# manifest key is that of tests/next. The step ends with this tree's programs on every machine.
+# manifest key is that of tests/lib/next. The step ends with this tree's programs on every machine.
 
 DAEMONS='meshd agentd placerd leased routed dnsd certd timerd'
 

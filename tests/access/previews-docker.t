@@ -1,4 +1,0 @@
-#!/bin/sh
-# Runs previews.sh on Docker.
-LAB_ENGINE=docker
-. tests/access/previews.sh

@@ -1,0 +1,4 @@
+#!/bin/sh
+# Runs images.sh on Docker.
+LAB_ENGINE=docker
+. tests/cluster/access/images.sh

@@ -1,0 +1,4 @@
+#!/bin/sh
+# Runs previews.sh on Podman.
+LAB_ENGINE=podman
+. tests/cluster/access/previews.sh

@@ -1,0 +1,4 @@
+#!/bin/sh
+# Runs shared.sh on Docker.
+LAB_ENGINE=docker
+. tests/cluster/access/shared.sh

@@ -1,0 +1,3 @@
+#!/bin/sh
+# Runs the test of `logs` on Podman.
+LAB_ENGINE=podman exec tests/cluster/inspect/logs.t

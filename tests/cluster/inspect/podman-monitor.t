@@ -1,0 +1,11 @@
+#!/bin/sh
+# Runs the test of `top`, `metrics` and `image prune` on Podman's socket.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/engine.sh
+. tests/lib/apart.sh
+. tests/lib/podman.sh
+
+podman_start "$0"
+# The results and the plan of that test become those of this one.
+sh tests/cluster/inspect/monitor.t

@@ -1,0 +1,94 @@
+#!/bin/sh
+# Deploys that give an exclusive volume another writer: the writers never overlap, and no deploy meets agentd's check.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+need_wireguard
+apart "$0"
+. tests/cluster/volumes/service.sh
+. tests/cluster/volumes/verbs.sh
+
+# service NAME VOLUME [KEYS]: a service that appends its container's name to the volume, 20 times a second. VOLUME may
+# be empty.
+service() {
+	cat <<-END
+	  $1: {image: $image, pull: never, stop_grace: 100ms, restart: always, ready: {running: 1s}, ${3:+$3,}
+	    mounts: [${2:+{volume: $2, target: /data\}}],
+	    command: [/bin/sh, -c, 'while busybox usleep 50000; do hostname >>/data/log; done 2>&-']}
+	END
+}
+
+# manifest NAMESPACE [MODE]: takes the services from the standard input.
+manifest() {
+	printf 'namespace: %s\nvolumes: {data: {mode: %s}, more: {}}\nservices:\n' "$1" "${2:-exclusive}" >"$work/next.yaml"
+	cat >>"$work/next.yaml"
+}
+
+deploys() {
+	succeeds deploy -f "$work/next.yaml" --yes
+}
+
+log_of() { # log_of NAMESPACE VOLUME
+	echo "$(volumes_dir m1)/ployz.$1.$2/_data/log"
+}
+
+# has_turns NAMESPACE VOLUME COUNT: the log has this many runs of lines of one container.
+has_turns() {
+	turns=$(uniq "$(log_of "$1" "$2")" | wc -l)
+	[ "$turns" -eq "$3" ] || wrong "the writers of $1/$2 have taken $turns turns instead of $3"
+}
+
+machines_start 1
+
+service app data | manifest shop && deploys
+{ service app '' 'depends_on: [db]' && service db data; } | manifest shop && deploys
+said 'stop-first: service db becomes the only writer of volume data'
+has_turns shop data 2
+case_result 'a volume passes to a service on which its old writer depends' "$work/out"
+
+{ service app more && service db data; } | manifest shop && deploys
+{ service app data && service db more; } | manifest shop && deploys
+has_turns shop data 3
+has_turns shop more 2
+case_result 'two services exchange their volumes' "$work/out"
+
+{ service app '' && service db data | sed 's/while/hostname >>\/data\/log; exit 1; while/'; } | manifest shop
+! ctl deploy -f "$work/next.yaml" --yes >"$work/out" 2>&1 </dev/null || wrong 'the deploy succeeds'
+has_turns shop data 5
+case_result 'after a failed deploy, the old writer continues alone' "$work/out"
+
+service db data 'replicas: 3' | manifest many colocated && deploys
+service db data 'env: {V: two}' | manifest many && deploys
+last=$(tail -n 1 "$(log_of many data)")
+[ "$(sed -n "/$last/,\$p" "$(log_of many data)" | uniq)" = "$last" ] || wrong 'an old replica writes beside the new one'
+case_result 'a colocated volume becomes exclusive' "$work/out"
+
+service db data 'replicas: 3' | manifest few colocated && deploys
+service db data | manifest few && deploys
+said 'volume data becomes exclusive'
+last=$(tail -n 1 "$(log_of few data)")
+[ "$(sed -n "/$last/,\$p" "$(log_of few data)" | uniq)" = "$last" ] || wrong 'an old replica writes beside the new one'
+case_result 'also if the service itself does not change' "$work/out"
+
+service db data 'pre_deploy: {command: [/bin/true]}' | manifest many && deploys
+said 'warning: the pre_deploy command of service db and the old instance of service db can both write'
+case_result 'the plan warns about pre_deploy' "$work/out"
+
+# The first deploy ends before its clean-up, and leaves a writer that no head names.
+service app data | manifest late && deploys
+service app '' | manifest late
+touch "$PLOYZ_FAILPOINT/late.clean"
+start "$work/held.log" ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml" --yes
+is_committed() {
+	ctl ps late | grep -q 'not committed' && ctl --json ns show late | grep -q '"revision":2'
+}
+within 60 is_committed || wrong 'the deploy does not commit'
+inside m1 pkill -KILL -x leased
+rm "$PLOYZ_FAILPOINT/late.clean"
+{ service app '' && service db data; } | manifest late
+within 120 ctl deploy -f "$work/next.yaml" --yes >"$work/out" 2>&1 </dev/null || wrong 'no deploy succeeds'
+has_turns late data 2
+! grep 'has one writer' "$lab/m1/log/agentd.log" || wrong 'agentd has refused a start'
+case_result 'the writer of a pending clean-up is removed first' "$work/out"
+done_testing

@@ -1,0 +1,185 @@
+#!/bin/sh
+# A workstation sends only the layers that the cluster lacks, from each kind of image store to each.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+need_wireguard
+apart "$0"
+. tests/hosts/platforms/hosts.sh
+. tests/lib/sshd.sh
+
+app=$work/app
+real_docker=$(command -v docker)
+mkdir "$app" "$work/bin" "$work/home"
+
+# workstation KIND: starts an engine that is no machine's, and lets `here` use it.
+workstation() {
+	station=unix://$ENGINE_TMPDIR/$1/run/docker.sock
+	mkdir -p "$ENGINE_TMPDIR/$1/run"
+	start "$work/$1.log" unshare --mount --net sh -ec 'mount -t tmpfs tmpfs /run; exec "$@"' sh \
+		"$PWD/tests/hosts/engine" "${station#unix://}" "$1"
+	within 90 engine_answers "$station" || bail "$1 does not start: $(cat "$work/$1.log")"
+	DOCKER_HOST=$station
+	engine_image localhost/tools:1 || bail "$1 takes no image"
+	rm -f "$work/bin/docker"
+	[ "$1" != podman-4 ] || ln -s /bin/false "$work/bin/docker"
+}
+here() {
+	(cd "$app" && export DOCKER_HOST="$station" CONTAINER_HOST="$station" DOCKER_BUILDKIT=0 HOME="$work/home" PATH="$work/bin:$PATH" && "$@")
+}
+# project NS MACHINE: its lowest layer is new, and has 1 MB that cannot be compressed.
+project() {
+	head -c 1000000 /dev/urandom >"$app/libraries"
+	printf '%s\n' 'FROM scratch' 'COPY libraries /' 'COPY --from=localhost/tools:1 / /' 'COPY code /' 'ARG COLOUR' \
+		'ENV COLOUR=$COLOUR' >"$app/Dockerfile"
+	cat >"$app/compose.yaml" <<-END
+	name: $1
+	services:
+	  web: &web {build: {context: ., args: {COLOUR: red}}, command: [/bin/testsvc], stop_grace_period: 0s, restart: always,
+	    x-ployz: {placement: {machines: [$2]}}}
+	END
+	change
+}
+change() { # writes 1 MB that can be compressed
+	version=$((${version:-0} + 1))
+	yes "version $version" | head -c 1000000 >"$app/code"
+}
+runs_change() { # runs_change NS
+	must ctl exec "$1/web" -- busybox head -n 1 /code
+	prints "^version $version\$"
+}
+sent_change() { # sent_change MACHINE
+	prints "^sent .* to machine $1: 1 of 3 layers, [0-9.]{1,3} KiB\$"
+}
+once() { # once REGEX
+	[ "$(grep -Ec "$1" "$work/output")" = 1 ] || wrong "expected '$1' once in: $(cat "$work/output")"
+}
+# before_load SCRIPT: runs with m1's engine after the machines were asked, because only then is the archive read.
+before_load() {
+	cat >"$work/bin/docker" <<-END
+	#!/bin/sh -e
+	[ "\$1" = save ] || exec $real_docker "\$@"
+	$real_docker "\$@"
+	rm "\$0"
+	export DOCKER_HOST=unix://$lab/m1/run/docker.sock
+	{ $1; } >&2
+	END
+	chmod 755 "$work/bin/docker"
+}
+
+hosts_start 'docker containerd podman-4'
+for kind in containerd podman-4 classic docker; do
+	workstation "$kind"
+	for machine in m1 m2 m3; do
+		project "$kind-$machine" "$machine"
+		must here on "$machine" deploy
+		prints "to machine $machine: 3 of 3 layers"
+		change
+		must here on "$machine" deploy
+		sent_change "$machine"
+		runs_change "$kind-$machine"
+		case_result "from $kind to $machine: only the changed layer is sent, compressed"
+	done
+done
+
+project shop m2
+echo '  worker: {<<: *web, image: "worker:1"}' >>"$app/compose.yaml"
+must here on m2 deploy
+once '^building service'
+once '^sent '
+must here docker image inspect worker:1
+case_result 'two services with one build are built and sent once'
+
+must here on m2 plan
+sed -i 's/COLOUR: red/COLOUR: blue/' "$app/compose.yaml"
+refuses here on m2 plan
+prints 'service web has other arguments'
+! grep -q '~ digest' "$work/output" || wrong 'the plan shows a digest of the unbuilt image'
+prints 'replace +worker|worker.* replace'
+must here on m2 deploy
+prints '0 of 3 layers'
+must here on m2 plan
+case_result 'a plan sees a changed argument until it is deployed'
+
+sed -i 's/^  web:/  api:/' "$app/compose.yaml"
+must here on m2 deploy
+must ctl ns manifest shop
+once 'image.*localhost/ployz/shop/web_[0-9a-f]+:'
+case_result 'a service keeps the name of an unchanged image'
+
+project far m3
+must here docker build -t localhost/far:1 .
+here docker save localhost/far:1 >"$work/far.tar"
+must docker -H "unix://$lab/m2/run/docker.sock" load -i "$work/far.tar"
+change
+must here on m1 deploy
+sent_change m2
+runs_change far
+case_result 'a build goes to the machine that has its layers, and is copied from there'
+
+ssh_prepare
+sshd_start m1 "$lab/m1/run/operator.conf" "$(address m1)"
+push() {
+	change
+	must here docker build -t "$1" .
+	must here ployzctl --context ssh://root@m1 image push "$1" --to m1
+}
+project pushed m1
+must here docker build -t localhost/pushed:0 .
+here docker save localhost/pushed:0 >"$work/pushed.tar"
+must docker -H "unix://$lab/m3/run/docker.sock" load -i "$work/pushed.tar"
+push pushed:1
+sent_change m1
+must at m1 engine_api GET /images/pushed:1/json
+case_result 'a push takes layers from another machine'
+
+project pruned m1
+push pruned:1
+before_load 'docker rmi pruned:1'
+push pruned:2
+prints 'not available; sending all of its layers'
+prints '3 of 3 layers'
+case_result 'layers that are deleted after the question are sent after all'
+
+project cut m1
+must here docker build -t cut:1 .
+cat >"$work/bin/ssh" <<END
+#!/bin/bash
+[[ \$* != *-G* ]] || exit 1
+# ssh makes its output non-blocking, and that is the same socket as the input of head.
+$(command -v ssh) "\$@" < <(exec stdbuf -o0 head -c 600000) | cat
+END
+chmod 755 "$work/bin/ssh"
+refuses here ployzctl --context ssh://root@m1 image push cut:1 --to m1
+grep -q 'asks to load image cut:1' "$lab/m1/log/agentd.log" || wrong "no upload has begun: $(cat "$work/output")"
+refuses at m1 engine_api GET /images/cut:1/json
+rm "$work/bin/ssh"
+must here env TERM=xterm script -qec 'ployzctl --context ssh://root@m1 image push cut:1 --to m1' /dev/null
+prints 'sending \[=* +\] +[0-9]+ % of|loading \[=+\] 100 % of'
+prints '3 of 3 layers'
+case_result 'an interrupted upload leaves no image, and its repetition shows a bar on a terminal'
+
+project source m1
+must here on m1 deploy
+must ctl operator add ci --namespaces 'pr-*' --branch-from source --file "$work/ci.conf"
+job() {
+	change
+	must here ployzctl --context "$work/ci.conf" "$@"
+}
+job deploy --namespace pr-1
+prints '3 of 3 layers'
+job deploy --namespace pr-1
+sent_change m1
+job branch source pr-2 --yes
+job deploy --namespace pr-2
+sent_change m1
+runs_change pr-2
+case_result "a narrow key uses the layers that its namespace has built or runs, and no others"
+
+push localhost/ployz/pr-3/web:1
+before_load 'docker tag localhost/ployz/pr-3/web:1 localhost/ployz/other/web:1; docker rmi localhost/ployz/pr-3/web:1'
+job deploy --namespace pr-3
+prints 'not available; sending all of its layers'
+case_result "agentd refuses another namespace's image as the base of an upload"
+done_testing

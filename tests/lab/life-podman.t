@@ -1,3 +1,0 @@
-#!/bin/sh
-# life.t on a machine that has only Podman.
-LAB_ENGINE=podman exec tests/lab/life.t

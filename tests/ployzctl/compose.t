@@ -1,7 +1,0 @@
-#!/bin/sh
-# Converts the projects in tests/compose/cases.
-. tests/lib/tap.sh
-. tests/lib/fixture.sh
-
-umask 022
-BUILD=$BUILD perl tests/lib/compose-cases.pl "$work" tests/compose/cases/*.txt

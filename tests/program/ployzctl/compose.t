@@ -1,0 +1,7 @@
+#!/bin/sh
+# Converts the projects in tests/cluster/compose/cases.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+
+umask 022
+BUILD=$BUILD perl tests/lib/compose-cases.pl "$work" tests/cluster/compose/cases/*.txt

@@ -1,0 +1,10 @@
+#!/bin/sh
+# The requests, output and exit codes of `logs`.
+# The store is real, and the daemons are fakes.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/bus.sh
+
+bus_start && streams_make || bail 'cannot start the bus'
+printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
+PLOYZ_CONTEXT=./context tests/lib/transcript.pl tests/program/transcripts/logs.txt "$work" "$bus_port"

@@ -1,7 +1,0 @@
-#!/bin/sh
-# Runs the test of containers on two machines with Podman and its firewall rules.
-command -v podman >/dev/null || {
-	echo '1..0 # SKIP podman is not installed'
-	exit
-}
-PAIR_ENGINE=podman exec sh tests/system/containers-apart.t

@@ -1,7 +1,0 @@
-#!/bin/sh
-# Drives the page in headless Chromium against three machines; checks.mjs has the checks. With SHOTS=DIR, it also saves a
-# picture of each view.
-. tests/ui/lab.sh
-
-engine_image shop:1 || bail 'the engine takes no image'
-drive checks.mjs

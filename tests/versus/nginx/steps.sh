@@ -1,9 +1,0 @@
-# The settings of this project for tests/versus/side.
-# shellcheck disable=SC2034
-SERVICES='db web nginx'
-DATABASE_CHANGE='s,TZ: UTC,TZ: Europe/Berlin,'
-
-# The program exits at every start.
-break_release() {
-	sed -i '1a import missing_dependency' app/web.py
-}

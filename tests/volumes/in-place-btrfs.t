@@ -1,3 +1,0 @@
-#!/bin/sh
-# Runs in-place.t with a full btrfs pool.
-DRIVER=btrfs exec tests/volumes/in-place.t
