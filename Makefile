@@ -15,53 +15,10 @@
 #   make lint-new        run them on the files that tests/new-files lists, with a limit on the depth of the analyzer
 #   make format          rewrite the C sources, or FILES, with clang-format
 #
-#   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
-#                        a deploy on one machine, and a deploy, a migration, a branch, a backup and a restore on three
-#   make check-all       run the targets in tests/long-tests that have not passed on this commit; MINUTES= runs the
-#                        failed and then the stalest ones that fit; NAMES= selects some
-#   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
-#   make check-quick     run the tests that need no containers
-#   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
-#                        (WireGuard, AppArmor and cgroup v2 in qemu) and check-machines (several machines)
-#   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
-#   make check-install   create a cluster of Debian 12, 13 and testing from the client archive, serve HTTPS, upgrade and purge
-#   make check-arm64     cross-build for arm64, and run the C tests and a deploy under qemu-user
-#   make check-hostile   run the attack tests, and print the protection that stops each attempt
-#   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
-#   make check-blog      run examples/blog on three machines through a rebuild, a rollback, a branch, reboots and a failover
-#   make check-desk      ship good and broken releases of examples/desk under requests and tasks; STEPS= selects some steps
-#   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
-#                        faults, and check-volumes-short runs a selection
-#   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
-#                        with a model; MINUTES=10 SEED= PREDICTIONS=
-#   make check-damage    damage the files of one of the stores, and repair it with the printed step; MINUTES=20 (or all) SEED=
-#   make check-hosts     deploy the example hello on the newest engines and HAProxy, behind firewalls and on narrow paths
-#   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
-#                        check-https-short leaves out the 1,000 certificates
-#   make check-edge      replace each machine while visitors come through a balancer and a CDN; no request may fail
-#   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
-#   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
-#   make check-regions   send requests in two distant regions while replicas die; MINUTES= (10) must bring no alert
-#   make check-slow       run the main commands on three slow machines; SEEDS= selects the rounds
-#   make check-incidents  break three machines in 20 ways, and repair each through ployzctl mcp; NAMES= selects some
-#   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
-#                        inject faults into every step of a backup and a restore
-#   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool
-#                        of ployzctl mcp with the official SDK and the Inspector
-#   make check-ui        drive the page of ployzctl ui in Chromium against three machines; SHOTS=DIR keeps pictures
-#   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
-#                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
-#   make check-versus    the last part of check-compose: take common projects through releases, restarts and a reboot under
-#                        Compose and under Ployz, and compare the failed requests; PROJECTS= selects some
-#   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
-#                        their clusters can be upgraded; COMMITS= and PARTS= select some
-#   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
-#   make check-thread    run the bus and the daemons under ThreadSanitizer
-#   make check-rollouts  run random rollouts; RUNS=1000000
-#   make check-mesh      test joins, and every fault of a machine in every phase of a deploy
-#   make check-quorum    inject faults into every step of each change of the quorum; about 90 minutes
-#   make check-crash     inject every fault into every phase of a deploy; about 30 minutes
-#   make check-model     verify the models of the deploy protocol, with all their bounds and mutations
+#   make check           the gate: install the dependencies, build, and run the short tests
+#   make check-all       run the gate's tests and the long ones, unless they have passed on this commit; MINUTES= NAMES=
+#   make check-soak      the same for the seeded campaigns, the timed waits and the sanitizers
+#   make check-NAME      run a selection of the tests, which tests/README.md lists; check-files runs FILES
 #   make check-mutants   count the random mutants of FILES that the quick tests detect
 #   make fuzz            fuzz the parsers of untrusted input (tests/unit/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
@@ -143,13 +100,8 @@ LOG := $(BUILD)/setup.log
 # One job per processor, unless -j was given.
 PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
-.PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
-	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
-	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
-	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose check-blog check-desk check-histories check-unattended \
-	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
-	check-edge check-slow check-regions check-versus nats-servers node feeds-image bench-rivals
+.PHONY: all tests tools fuzzers clean setup demo demo-end deb lab-deb dist site lint lint-new lint-files format install \
+	install-client bench-all bench-rivals
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -247,7 +199,7 @@ $(BUILD)/tool/linger: LIBS += -lnettle
 $(BUILD)/tool/testsvc: tests/tool/testsvc.c tests/tool/wire.h
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) -I. -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
-$(BUILD)/tests/bench/rivals-lab/service: tests/bench/rivals-lab/service.c
+$(BUILD)/tests/lib/rivals/service: tests/lib/rivals/service.c
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
 
@@ -289,13 +241,6 @@ setup:
 	@tests/setup/packages -l $(LOG) build run
 	@tests/setup/nats-servers $(BUILD)/nats newer
 
-setup-gate:
-	@tests/setup/packages -l $(LOG) build run check
-	@tests/setup/nats-servers $(BUILD)/nats
-
-setup-check: setup-gate
-	@tests/setup/packages -l $(LOG) fuzz daily times
-
 demo: setup
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all $(BUILD)/tool/load
 	@BUILD=$(BUILD) KEEP=$(KEEP) tests/demo
@@ -303,48 +248,9 @@ demo: setup
 demo-end:
 	@BUILD=$(BUILD) tests/demo end
 
-check: setup-gate
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
-	@BUILD=$(BUILD) tests/run gate
-
-check-all:
-	@tests/setup/packages -l $(LOG) check
-	@BUILD=$(BUILD) tests/check-all
-
-# prepare-NAME installs and builds what the row NAME of tests/long-tests needs, except what PREPARED lists. These needs
-# are targets, and are made in this order.
-PREPARATIONS := nats-servers node all tools tests fuzzers lab-deb feeds-image
-needs = $(filter-out $(PREPARED),$(wordlist 4,99,$(shell grep '^$* ' tests/long-tests)))
-LONG_TESTS := $(shell grep -so '^[a-z][^ ]*' tests/long-tests)
-.PHONY: $(LONG_TESTS:%=prepare-%)
-$(LONG_TESTS:%=prepare-%): prepare-%:
-	@tests/setup/packages -l $(LOG) build $(filter-out $(PREPARATIONS),$(needs))
-	@tests/setup/nats-servers $(BUILD)/nats newer
-	@for need in $(filter $(needs),$(PREPARATIONS)); do \
-		$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes RELEASES='$(RELEASES)' $$need || exit; done
-
-nats-servers:
-	@tests/setup/nats-servers $(BUILD)/nats
-node:
-	@tests/setup/conda $(BUILD)/node nodejs=22
-feeds-image:
-	@examples/feeds/image --tar >/dev/null
-
-check-suite: prepare-suite
-	@BUILD=$(BUILD) tests/run
-
-# The tests that need no containers.
-check-quick: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
-	@BUILD=$(BUILD) tests/run quick
-
-# Tests the installed system under systemd in machines made of namespaces, and runs the short forms of the multi-machine
-# tests.
-check-system: check-lab-short check-units check-kernel check-machines check-mesh-short check-quorum-short
-
 # The releases of Debian that packages are built for and tested on.
 RELEASES = $(shell . tests/setup/mirror.sh && debian_release)
-deb check-lab: RELEASES = 12 13
+deb: RELEASES = 12 13
 for_releases = set -e; export BUILD=$(BUILD); for release in $(RELEASES); do $(1); done
 
 deb:
@@ -360,15 +266,6 @@ dist:
 	@tests/setup/packages -l $(LOG) build system site
 	@BUILD=$(BUILD) KEY='$(KEY)' debian/dist $(ARCHITECTURES)
 
-# The last line has the totals.
-check-install: prepare-install
-	@BUILD=$(BUILD) tests/hosts/install/run
-
-check-arm64:
-	@tests/setup/packages -l $(LOG) build run check system arm64
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) tests/soak/arm64/arm64.t
-
 # Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:
 	@tests/setup/packages -l $(LOG) build system
@@ -376,192 +273,7 @@ lab-deb:
 	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { \
 		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
 
-# The short form runs a selection of the cases, on this machine's release.
-check-lab-short: export LAB_SHORT := yes
-check-lab check-lab-short: prepare-lab-short
-	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
-		examples/feeds/image --tar >/dev/null; }
-	@BUILD=$(BUILD) tests/hosts/lab/run $(RELEASES)
-
-check-units: prepare-units
-	@BUILD=$(BUILD) tests/run quick tests/hosts/units/units.t tests/hosts/units/mesh.t tests/hosts/units/installed.t
-
-# Tests the mesh device in a virtual machine whose kernel has WireGuard, and both engines on Debian 13's kernel.
-check-kernel: prepare-kernel
-	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
-	@BUILD=$(BUILD) tests/run quick tests/hosts/kernel/kernel.t
-	@BUILD=$(BUILD) PATIENCE_S=3000 tests/run tests/hosts/kernel/kernel-engines.t
-
-# Runs the attack tests. Prints one line per attempt, then the totals.
-check-hostile: prepare-hostile
-	@BUILD=$(BUILD) tests/hostile
-
-# Runs lib/bus under load, and the daemons, with ThreadSanitizer in a separate build. Each report fails a test.
-THREAD_TESTS := $(patsubst %,tests/%.t,libployz/handover libployz/bus leased/leased placerd/placerd dnsd/dnsd routed/routed \
-	meshd/meshd meshd/store meshd/machine e2e/agentd)
-check-thread:
-	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=thread BUILD=build-thread all tools
-	@BUILD=build-thread tests/run $(THREAD_TESTS)
-
-# Runs the example application on three machines with real engines. The last line has the totals.
-check-real: prepare-real
-	@BUILD=$(BUILD) tests/cluster/feeds/feeds.t
-
-check-blog: prepare-blog
-	@BUILD=$(BUILD) tests/cluster/blog/blog.t
-
-check-desk: prepare-desk
-	@BUILD=$(BUILD) tests/cluster/desk/desk.t
-
-# Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
-# part of these totals. The short form runs a selection of the faults. CASES with
-# a step such as branch-thaw are for captures.t.
-VOLUME_TESTS := $(patsubst %,tests/cluster/volumes/%.t,faults captures postgres branch migrate standby partial cuts cuts-btrfs distance failover lost-machine rewind clone slow-engine in-place in-place-btrfs half-full descent restored-store advice risk confirmed contents writers freezes image-data reboots pools engines archives ssh oracle)
-HELPER_TESTS := tests/program/ployz-volume/trees.t tests/cluster/volumes/old-rsync.t
-CASES_TEST = tests/cluster/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
-check-volumes: export TREES ?= 200
-check-volumes-short: export FAULTS :=
-check-volumes check-volumes-short: prepare-volumes-short
-	@tests/setup/old-rsync $(BUILD)/old-rsync
-	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run $(HELPER_TESTS))
-	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
-
-# Runs random histories for MINUTES; SEED repeats a run. The last line has the totals.
-check-histories: MINUTES ?= 10
-check-histories:
-	@tests/setup/packages -l $(LOG) build run check example
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) PREDICTIONS=$(PREDICTIONS) tests/soak/histories/histories.t
-
-# Damages the files of a store, and puts a store back in time. The last line has the totals.
-check-damage: prepare-damage
-	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/soak/damage/damage.t
-
-# Runs the same cases on each kind of host, then prints the totals.
-check-hosts: prepare-hosts
-	@tests/setup/tree programs sid >/dev/null && tests/setup/tree machine 12 >/dev/null
-	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/platforms/*.t)
-
-# Tests certificates and route options, then prints the totals.
-check-https-short: export FAULTS :=
-check-https check-https-short: prepare-https-short
-	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/cluster/https/*.t)
-
-check-edge: prepare-edge
-	@BUILD=$(BUILD) COUNT=edge tests/crash $(wildcard tests/cluster/edge/*.t)
-
-check-daily: prepare-daily
-	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/cluster/commands/*.t)
-
-check-regions: prepare-regions
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/soak/regions/traffic.t
-
-check-unattended: prepare-unattended
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/cluster/schedules/*.t)
-	@BUILD=$(BUILD) tests/soak/schedules/faults.t
-
-check-slow: prepare-slow
-	@BUILD=$(BUILD) tests/contain 5400 tests/soak/slow/slow.t
-
-check-incidents:
-	@tests/setup/packages -l $(LOG) build run check daily
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) tests/soak/incidents/incidents.t
-
-# Tests off-site backups, then prints the totals.
-check-offsite: prepare-offsite
-	@tests/setup/conda $(BUILD)/conda
-	@examples/blog/image --tar >/dev/null
-	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/cluster/offsite/*.t)
-
-# Runs the tests for operators that are programs, then prints the totals.
-check-agents: prepare-agents
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/agents $(BUILD)/clients
-	@BUILD=$(BUILD) tests/cluster/agents/run
-
-setup-browser: prepare-ui
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/ui $(BUILD)/browser
-
-check-ui: prepare-ui setup-browser
-	@BUILD=$(BUILD) tests/cluster/ui/run
-
-screenshots: setup-browser
-	@examples/feeds/image --tar >/dev/null
-	@BUILD=$(BUILD) tests/contain 900 tests/cluster/ui/screenshots
-
-check-compose: prepare-compose
-	@tests/setup/compose $(BUILD)/compose
-	@BUILD=$(BUILD) $(if $(CORPUS),tests/cluster/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/cluster/compose/*.t))
-	@$(if $(CORPUS)$(PROJECTS),:,BUILD=$(BUILD) tests/cluster/versus/versus.t)
-
-check-versus: prepare-compose
-	@BUILD=$(BUILD) tests/cluster/versus/versus.t
-
-# Checks this tree against each released commit. The last line has the totals.
-check-release: prepare-release
-	@BUILD=$(BUILD) tests/release/run $(PARALLEL)
-
-# Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
-check-sanitizers: prepare-sanitizers
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
-	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/cluster/deploy/deploy.t tests/cluster/deploy/three-machines.t \
-		tests/cluster/commands/commands.t
-
-# Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
-RUNS ?= 1000000
-check-rollouts: prepare-rollouts
-	@$(BUILD)/tests/unit/leased/rollouts $(RUNS) $(SEED)
-
-# Runs every case of every fault test, then prints the totals.
-check-crash: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
-	@BUILD=$(BUILD) tests/crash
-
-# Tests each daemon on several machines, and `ployzctl dev --machines`.
-MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	dev-podman deploys-machines three-machines first-packet peers)
-check-machines: prepare-machines
-	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
-	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/cluster/store/full-store.t
-
-# Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
-# form runs a selection of the cases.
-MESH_TESTS := $(wildcard tests/cluster/mesh/mesh-*.t)
-check-mesh: prepare-mesh-short
-	@BUILD=$(BUILD) COUNT=mesh tests/crash $(MESH_TESTS)
-
-check-mesh-short: prepare-mesh-short
-	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
-
-# Tests the replicated store with both versions of nats-server, then prints the totals. The short form runs a selection
-# of the cases.
-QUORUM_TESTS := $(wildcard tests/cluster/store/quorum-*.t)
-check-quorum-short: export FAULTS :=
-check-quorum check-quorum-short: prepare-quorum-short
-	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
-
-# Explores each SPIN model of the deploy protocol completely within its bounds, then prints the totals.
-check-model:
-	@tests/setup/packages -l $(LOG) build check
-	@tests/tree/model/run
-
-# Runs the quick tests against N random mutants of FILES, chosen by SEED, then prints the totals. tests/mutants has the
-# defaults.
-check-mutants: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
-	@BUILD=$(BUILD) tests/mutants $(if $(N),-n $(N)) $(if $(SEED),-s $(SEED)) $(FILES)
-
-setup-fuzz:
-	@tests/setup/packages -l $(LOG) build fuzz
-
-fuzz: setup-fuzz
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
-	@BUILD=$(BUILD) tests/unit/fuzz/run
-
-fuzz-corpus: setup-fuzz
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes fuzzers
-	@BUILD=$(BUILD) tests/unit/fuzz/run keep
+-include tests/tests.mk
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
 bench-filter: $(BUILD)/tests/unit/agentd/filter
@@ -571,7 +283,7 @@ bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-rivals:
 	@tests/setup/packages -l $(LOG) build run system rivals
-	@$(MAKE) --no-print-directory --silent $(PARALLEL) TERSE=yes all $(BUILD)/tests/bench/rivals-lab/service
+	@$(MAKE) --no-print-directory --silent $(PARALLEL) TERSE=yes all $(BUILD)/tests/lib/rivals/service
 	@BUILD=$(BUILD) tests/bench/rivals
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship release,$*),example) \

@@ -1,6 +1,6 @@
 # Functions for shell tests that attack a real cluster. Sourced after tests/lib/cluster.sh. A blocked attempt is
 # reported as `refused: WHAT (PROTECTION)`, and one that does not affect other users as `held: WHAT (PROTECTION)`.
-# tests/hostile lists these results.
+# `make check-hostile` lists these results.
 
 # refused WHAT PROTECTION REGEX: checks that the last `run` failed and printed a matching line.
 refused() {

@@ -125,7 +125,7 @@ skip_all() {
 }
 
 bail() {
-	# prove shows only the first line of the reason.
+	# TAP has only one line for the reason.
 	[ "$(printf '%s' "$1" | wc -l)" -eq 0 ] || diag "$1"
 	printf 'Bail out! %s\n' "$1"
 	exit 1

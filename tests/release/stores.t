@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 300 s
 # Three stores that the release has created with nats-server 2.10, and never restarted, keep their entries: with the
 # default choice of this tree, and through a change to the newer series with power cuts.
 # shellcheck disable=SC2154 # the libraries set the variables

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 7 s
 # A second clone compiles and lints nothing again, and no cache hides a fault. The real Makefile and the real tools work
 # on a small tree; wrappers record which tools run.
 . tests/lib/tap.sh

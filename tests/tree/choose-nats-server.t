@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 2 s
 # debian/choose-nats-server gives a new machine the newest server, a joining machine the cluster's series, and leaves a
 # member's alone. The test runs a copy whose paths are in $work.
 . tests/lib/tap.sh

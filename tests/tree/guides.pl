@@ -8,6 +8,8 @@
 use strict;
 use warnings;
 use File::Basename 'dirname';
+use lib 'tests/lib/runner';
+use Selections;
 
 sub read_file {
 	my ($file) = @_;
@@ -45,8 +47,10 @@ sub check_ployzctl {
 
 sub check_make {
 	my ($target) = @_;
-	return if $target =~ /^bench-(.*)/ ? $1 eq 'NAME' || -x "tests/bench/$1"
-		: read_file('Makefile') =~ /^(?:[\w-]+ )*\Q$target\E(?: [\w-]+)*:/m;
+	return if $target =~ /^(bench|check|prepare|need)-NAME$/;
+	return if $target =~ /^bench-(.*)/ && -x "tests/bench/$1";
+	return if grep { $target =~ /^(check|prepare)-\Q$_\E$/ } Selections::names;
+	return if (read_file('Makefile') . read_file('tests/tests.mk')) =~ /^(?:[\w-]+ )*\Q$target\E(?: [\w-]+)*:/m;
 	return "make has no target $target";
 }
 

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 7 s
 # Tests what the other tests rely on: waits, the isolation and clean-up of tests, the check of skips, and the choice of
 # nats-server.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/usr/bin/perl
+# test: long, 1 s
 # Tests the model and the judge of predictions of `make check-histories`, and that a run which cannot start does not pass.
 use strict;
 use warnings;

@@ -1,10 +1,10 @@
 #!/bin/sh
+# test: long, 186 s
 # Verifies the models of the deploy protocol (tests/tree/model/*.pml) with SPIN. Each model is explored completely within the
 # bounds in tests/tree/model/rows. Its properties must hold, all its marked states must be reached, and each mutation must be
 # caught.
 #
 #   MODEL=whole    every row, not only the quick ones
-#   MODEL_COUNTS   a file that gets the number of states explored and of mutations caught
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -80,5 +80,5 @@ while [ "$n" -lt $((total + JOBS)) ]; do
 	# shellcheck disable=SC2046
 	[ "$n" -gt "$total" ] || begin "$n" $(row "$n")
 done
-[ -z "${MODEL_COUNTS-}" ] || echo "states=$states_sum mutations_caught=$mutations_caught" >"$MODEL_COUNTS"
+echo "model: states=$states_sum mutations_caught=$mutations_caught"
 done_testing

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 2 s
 # Tests which mutations tests/mutants makes in a C file, and which code it leaves unchanged.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

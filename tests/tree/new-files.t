@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 1 s
 # tests/new-files lists added files, but not those that were moved or split off.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 2 s
 # Tests ^C in tests/setup/packages: a download stops at once, an installation finishes, and no policy-rc.d is left.
 # apt-get is faked, because the real one would install packages on this machine.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 4 s
 # The site of `make site` has every guide and manual page, and none of its links is broken.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 2 s
 # tests/style accepts files that follow the conventions, and reports each kind of violation with its line.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

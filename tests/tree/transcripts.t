@@ -1,4 +1,5 @@
 #!/usr/bin/perl
+# test: gate, 1 s
 # Every verb that `ployzctl help` lists is run by a command in tests/program/transcripts/, and a test runs every transcript.
 use strict;
 use warnings;

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 1 s
 # No decision depends on the wording of a message. Only ployzctl/older-text.c compares one with a literal text, and the
 # words that leased replaces in a hint come from NEXT_DEPLOY.
 . tests/lib/tap.sh

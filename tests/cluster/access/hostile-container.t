@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 28 s; needs: clients
 # A program in a container attempts forbidden operations. The same program with more privileges shows that each attempt
 # could otherwise succeed.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 27 s; needs: clients
 # An attacker uses a daemon's bus password to send requests that the daemon would never send, on a real cluster.
 # tests/program/meshd/hostile-bus.t tries every subject.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 78 s; needs: clients
 # Hostile manifests try to access the machine or another namespace, on a real cluster. They are sent to leased directly,
 # because the checks in ployzctl are not a protection. Each refusal must be logged with the operator and the reason, and
 # a permitted variant of each manifest must produce a plan.

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s
 # An attacker controls one of three machines, with its keys and passwords. This tests the attacks on the other machines
 # and the protections that refuse them. The last section confirms the abilities that docs/security.md lists under Trust
 # between machines.

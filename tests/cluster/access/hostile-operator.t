@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 27 s; needs: clients
 # An operator of one namespace tries to access other namespaces and the machine with ployzctl on a real cluster; the
 # first operator succeeds with the same commands. tests/program/meshd/operator.t has the requests that ployzctl would not send.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 27 s; needs: clients
 # Tests the isolation of two namespaces with real containers, under an engine that writes its own firewall rules: which
 # connections succeed, and how the others are logged. tests/program/agentd/firewall.t has the complete list of attempts.
 . tests/lib/tap.sh

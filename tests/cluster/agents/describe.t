@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: agents feeds-image
 # `describe` on the cluster of docs/tutorial.md, with real engines: its size, narrow keys, and an incident.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

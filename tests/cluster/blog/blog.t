@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 900 s; needs: compose blog-image
 # `make check-blog`: runs examples/blog on three machines with real container engines.
 #
 # The files in tests/cluster/blog/steps are sourced in the order of their names, and use the functions of tests/cluster/blog/blog.sh.

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s
 # Tests `restart`, `scale` and `ns manifest`.
 . tests/cluster/commands/commands.sh
 

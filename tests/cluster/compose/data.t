@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: compose
 # Tests that a project's data is not overwritten or deleted without notice.
 . tests/cluster/commands/commands.sh
 

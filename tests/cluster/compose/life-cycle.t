@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: compose
 # Tests `once`, `may_finish`, `ready.restart` and `ready.image` on Docker and Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 660 s; needs: compose desk-image newest-docker
 # `make check-desk`: ships good and broken releases of examples/desk to three machines with real container engines.
 #
 # The files in tests/cluster/desk/steps are sourced in the order of their names, and use the functions of tests/cluster/desk/desk.sh.

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: c-tests fuzzers clients; alone: it runs `make demo` within a time limit, which needs both processors
 # Types ^C on a terminal at many moments of `ployzctl dev`, `make demo` and `make check`: everything must exit and leave
 # behind no process, link, route, rule, mount, socket, file, container, network or image.
 . tests/lib/tap.sh
@@ -195,8 +196,7 @@ run $make demo-end
 like "$out" 'No demo' 'once more: none runs'
 
 # --- make check
-# prove prints the name of a test at its start only if it runs one test at a time.
-interrupted 'make check' 'tests.agentd.abort' env JOBS=1 $make check
-interrupted 'make check-suite' 'tests.e2e.agentd.t' env JOBS=1 $make check-suite
+interrupted 'make check' 'started tests' env JOBS=1 $make check
+interrupted 'make check-suite' 'started tests' env JOBS=1 $make check-suite
 interrupted_when 'a test of a whole cluster' store_runs tests/run tests/cluster/dev/dev.t
 done_testing

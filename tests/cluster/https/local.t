@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: https clients
 # The cluster's own CA, the operator's certificates, passwords and pauses on three machines; a boot without the store,
 # damaged files, a join, a rotation and a backup. An empty FAULTS leaves out the 1,000 certificates.
 . tests/lib/tap.sh
@@ -143,7 +144,7 @@ deploys own # `ployzctl dev` has removed the containers
 is "$(fetch m3 admin.test) $(fetch m3 admin.test -u 'ann:open sesame')" '401 200' 'and the passwords'
 
 # --- many hosts
-if [ -n "${FAULTS-whole}" ]; then
+if [ -n "${FAULTS-}" ]; then
 	began=$(uptime_s)
 	for n in 1 2 3 4; do
 		site "many$n" "hosts: [$(seq -s , -f "h%g.many$n.test" 250)], tls: local"

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s
 # No machine is special: every machine that joins gets an operator and the secrets, and any one machine may be lost.
 # The machines are those of `ployzctl dev --machines`, which join with `machine invite`; the engine is the fake one.
 . tests/lib/tap.sh

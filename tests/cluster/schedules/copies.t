@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 113 s; needs: clients
 # What a copy of a volume means for jobs and other commands, and what a scale means for snapshots.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 32 s; needs: clients
 # timerd starts a job at its due times, on one machine with a real engine.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

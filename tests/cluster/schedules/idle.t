@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 99 s; needs: clients
 # An idle timerd does not wake, and still learns of a schedule after a fault of the store has ended its subscriptions.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 95 s; needs: clients
 # A webhook that asks for a pause gets it, and then its message. The problem to send is a heartbeat to an unknown check.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 79 s; needs: clients
 # Images without a registry keep a second copy through deploys, a drain, a prune, and the loss and removal of machines.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

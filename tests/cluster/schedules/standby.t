@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 123 s; needs: clients
 # `volume standby` without --on, as a schedule runs it: many times, and after the volume or its standby has lost its
 # machine. REFRESHES is the number of refreshes (50).
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 45 s; needs: clients
 # The store does not grow to three machines while an off-site backup runs, but afterwards.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 26 s; needs: clients
 # Commands with --wait, while a failpoint holds another deploy of their namespace.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

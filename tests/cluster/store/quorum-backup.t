@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s
 # A backup of three stores is restored in its own cluster, and on a new machine.
 . tests/lib/quorum.sh
 

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 330 s; needs: clients browser
 # Drives the page in headless Chromium against three machines; checks.mjs has the checks. With SHOTS=DIR, it also saves a
 # picture of each view.
 . tests/cluster/ui/lab.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 800 s; needs: compose versus-images; uncontained: it contains each side itself
 # Takes each project in this folder through the same steps under Compose and under Ployz, side by side, and compares what
 # a visitor gets. tests/cluster/versus/side has the steps. Ployz is worse in a step if
 #
@@ -11,6 +12,7 @@
 # TEST_DOCKER=newest gives both sides the newest Docker.
 set -u
 cd "$(dirname "$0")/../../.." || exit 1
+. tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
@@ -42,7 +44,7 @@ judge() {
 	verdict=ok
 	[ ! -s "$ours/faults" ] || verdict=WORSE worse=$((worse + 1))
 	steps=$((steps + 1)) failed_ours=$((failed_ours + n_ours)) failed_compose=$((failed_compose + n_theirs))
-	printf '%-5s %-8s %-16s failed: ours %3d of %3d, Compose %3d of %3d\n' "$verdict" "$project" "$1" \
+	printf '# %-5s %-8s %-16s failed: ours %3d of %3d, Compose %3d of %3d\n' "$verdict" "$project" "$1" \
 		"$n_ours" "$(grep -vc ^websocket "$ours/requests")" "$n_theirs" "$(grep -vc ^websocket "$theirs/requests")"
 	sed 's/^/    Compose: /' "$theirs/faults"
 	[ "$verdict" = WORSE ] || return 0
@@ -101,3 +103,5 @@ for project in $projects; do
 done
 echo "versus: steps=$steps worse=$worse failed_ours=$failed_ours failed_compose=$failed_compose"
 [ "$worse" -eq 0 ] && [ "$steps" -gt 0 ]
+tap_result $? 'Ployz is worse than Compose in no step'
+done_testing

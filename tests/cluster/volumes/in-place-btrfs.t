@@ -1,3 +1,4 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients
 # Runs in-place.t with a full btrfs pool.
 DRIVER=btrfs exec tests/cluster/volumes/in-place.t

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients
 # Deploys that give an exclusive volume another writer: the writers never overlap, and no deploy meets agentd's check.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 11 s; needs: kernel c-tests
 # Tests the mesh device with the kernel's WireGuard. It boots a kernel in qemu that runs only tests/unit/meshd/device.c,
 # which then uses the kernel's device instead of wireguard-go.
 . tests/lib/tap.sh

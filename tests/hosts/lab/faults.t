@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients package
 # Injects faults into the installed package. `ployzctl doctor` reports each one within 5 s with its remedy, `ployzctl
 # status` and `systemctl status` agree, and no problem is left after the remedy. FAULTS_ONLY=REGEX selects rows by name.
 #
@@ -77,7 +78,7 @@ fault() {
 
 # A row that the short form omits.
 slow() {
-	[ -n "${LAB_SHORT-}" ] || "$@"
+	[ "${FAULTS-}" != whole ] || "$@"
 }
 
 finish() {
@@ -212,7 +213,7 @@ fault 'clock jumped' meshd 'own_clock meshd; set_clock +3600' 'the clock has jum
 fault 'clock differs' - 'set_clock -7200; systemctl restart ployz-meshd' \
 	'the clock of machine m1 is .* behind .*; set the clock' 'set_clock +0; systemctl restart ployz-meshd'
 is "$(lab_failed m1)" '' 'no unit has failed'
-[ -z "${LAB_SHORT-}" ] || finish
+[ "${FAULTS-}" = whole ] || finish
 
 # --- what differs with Podman
 lab_remove m1

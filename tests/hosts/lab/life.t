@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients package previous-package
 # Tests the package on one machine, from installation to purge. The machine serves examples/hello.yaml through an
 # upgrade, and again after killed processes, a reboot and power failures. No unit may fail at any step.
 #
@@ -169,7 +170,7 @@ for unit in $SERVERS $DAEMONS; do
 	[ "$pid" -gt 0 ] || bail "$unit does not run"
 	on m1 kill -KILL "$pid"
 	ok "$unit is killed and started again" within 60 replaced "$unit" "$pid" || lab_explain m1
-	[ -n "${LAB_SHORT-}" ] || is_well "$unit killed"
+	[ "${FAULTS-}" != whole ] || is_well "$unit killed"
 done
 is_well 'all killed'
 
@@ -203,7 +204,7 @@ mkdir -m 755 "$dropin" "$(lab_root m1)$FAILPOINTS"
 printf '[Service]\nEnvironment=PLOYZ_FAILPOINT=%s\n' $FAILPOINTS >"$dropin/failpoints.conf"
 on m1 sh -c 'systemctl daemon-reload && systemctl restart ployz-leased.service'
 power_failure commit old
-if [ -z "${LAB_SHORT-}" ]; then
+if [ "${FAULTS-}" = whole ]; then
 	power_failure start old
 	power_failure confirm new
 fi
@@ -212,7 +213,7 @@ on m1 systemctl daemon-reload
 
 # --- remove and purge
 
-if [ -z "${LAB_SHORT-}" ]; then
+if [ "${FAULTS-}" = whole ]; then
 	before=$(containers)
 	echo 'ployz ployz/remove-containers boolean false' | on m1 debconf-set-selections
 	apt 'remove, keeping the containers' remove ployz
@@ -241,7 +242,7 @@ like "$out$err" 'disabled haproxy.service' 'it prints what it has disabled'
 like "$out$err" "uses the package's nats-server 2\." '  and which nats-server it uses'
 is "$(enabled_units)" "$before" 'it enables no unit'
 is "$(on m1 ps -C haproxy,nats-server -o comm=)" '' 'and leaves no server running'
-if [ -z "${LAB_SHORT-}" ]; then
+if [ "${FAULTS-}" = whole ]; then
 	set_up 'install after purge'
 	is "$(enabled_units | grep -vxF "$before")" ployz.target 'init enables only the target'
 fi
@@ -249,7 +250,7 @@ apt 'purge in one step' purge ployz
 is "$(runtime_state; stored_state)" "$clean_runtime
 $clean_stored" 'purge in one step: nothing is left'
 
-if [ -z "${LAB_SHORT-}" ]; then
+if [ "${FAULTS-}" = whole ]; then
 	apt 'second purge of HAProxy' purge haproxy
 	printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
 		>"$(lab_root m1)/etc/systemd/system/haproxy.service"

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients package
 # init, uninit, join, machine add and upgrade run on booted machines, with the package and ssh. m1 has Docker, the others
 # Podman. A command that is refused, fails or is interrupted must leave the machine's state as it was.
 . tests/lib/tap.sh
@@ -6,7 +7,7 @@
 . tests/hosts/lab/lab.sh
 
 is_long() {
-	[ -z "${LAB_SHORT-}" ]
+	[ "${FAULTS-}" = whole ]
 }
 
 # state MACHINE: prints everything that a set-up can change.

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: clients other-debians
 # A workstation sends only the layers that the cluster lacks, from each kind of image store to each.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 53 s
 # dnsd with real servers, queried by kdig and dig. The test runs in its own network namespace, so that it can add the
 # addresses of containers.
 . tests/lib/netns.sh

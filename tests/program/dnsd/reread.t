@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 2 s
 # dnsd finds a resolver that is written to /etc/resolv.conf after its start.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

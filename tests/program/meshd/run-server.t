@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 1 s
 # Only the errors of nats-server that a migration or a start causes are relabelled.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 17 s
 # ployzctl on a workstation, with a real ssh, sshd, bus, store, meshd and leased.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 76 s
 # The requests, output and exit codes of `migrate`, `branch`, `promote`, and the verbs for snapshots.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 14 s
 # `ployzctl dev` is not ready while a daemon has a problem, and its next steps name its log files.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 11 s
 # The programs, configuration, output and exit codes of `ployzctl dev` and of a lab of one machine, with fake daemons.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

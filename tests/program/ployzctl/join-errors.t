@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 34 s
 # Tests refused joins. Each prints one sentence with the cause and the next step, exits with the matching code, and
 # leaves the machine unchanged.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 148 s
 # Users' text stays text in every output. With control characters in the strings of a manifest, of the daemons' answers
 # and of the stored entries, no verb prints such a character or a forged line. SEED selects other added fields.
 . tests/lib/tap.sh

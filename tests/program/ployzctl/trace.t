@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 11 s
 # The requests, output and exit codes of `route trace`.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

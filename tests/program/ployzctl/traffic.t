@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 41 s
 # The requests, output and exit codes of `deploy --watch`, and the routes in `top` and `describe`.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

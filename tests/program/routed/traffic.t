@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 2 s
 # The access log and the counters of a real HAProxy.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

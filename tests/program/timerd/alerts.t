@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: gate, 5 s
 # Alerts on one machine with the fake engine: the test message, the first check, and URLs that fail.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 1300 s; needs: offsite; uncontained: it contains each cluster itself
 # Runs the cases of the tests in the folder `cases` in an order that SEED fixes, and prints the totals on the last line.
 #
 #   MINUTES   no further case begins after this time (20); `all` runs every case
@@ -9,6 +10,7 @@
 # unrepaired. A single store has no second copy of the streams without mirrors, so these are not among its cases.
 set -u
 cd "$(dirname "$0")/../../.." || exit 1
+. tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
@@ -50,7 +52,7 @@ while read -r _ version stores list; do
 	NATS_VERSION=$version STORES=$stores CASES=$list WAYS=$list tests/contain "$LIMIT_S" "$file" >"$work/results" 2>&1 </dev/null &
 	wait $!
 	code=$?
-	cat "$work/results"
+	sed 's/^/    /' "$work/results"
 	good=$(grep -c '^ok ' "$work/results") bad=$(grep -c '^not ok ' "$work/results")
 	# A test that has died or was skipped has not shown anything.
 	[ "$bad" != 0 ] || { [ "$code" = 0 ] && [ "$good" != 0 ]; } || bad=1
@@ -64,3 +66,5 @@ while read -r _ version stores list; do
 done <"$work/clusters"
 echo "damage: cases=$cases silent=$silent unrepaired=$unrepaired"
 [ "$cases" -gt 0 ] && [ "$silent" = 0 ] && [ "$unrepaired" = 0 ]
+tap_result $? 'every damage is reported and repaired'
+done_testing

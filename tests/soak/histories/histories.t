@@ -1,6 +1,7 @@
 #!/bin/sh
+# test: soak, 700 s; uncontained: it contains each cluster itself
 # Runs seeded random histories of the data verbs on machines with real engines, and prints the totals on the last
-# line. HACKING.md describes the files of this directory.
+# line. README.md describes the files of this directory.
 #
 #   BUILD        the build directory
 #   MINUTES      no pattern begins after this time (10); 0 runs one pattern
@@ -10,6 +11,7 @@
 #   SHOW         if set, the history of every pattern is printed
 set -u
 cd "$(dirname "$0")/../../.." || exit 1
+. tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 
@@ -71,5 +73,8 @@ fi
 ops=$(count op) refused=$(count refused) violations=$(count violation)
 sed -n 's/^copy /predicted copy: /p; s/^trait /predictions with: /p; s/^violation \([^:]*\).*/\1/p' "$TALLY" | sort | uniq -c
 [ $((refused * 3)) -le "$ops" ] || echo 'histories: more than a third of the operations were refused'
-echo "histories: ops=$ops refused=$refused violations=$violations predictions=$(count prediction)"
 [ "$violations" -eq 0 ] && [ "$ops" -gt 0 ] && [ $((refused * 3)) -le "$ops" ]
+tap_result $? 'the histories have no violation'
+echo 1..1
+echo "histories: ops=$ops refused=$refused violations=$violations predictions=$(count prediction)"
+[ "$tap_failed" -eq 0 ]

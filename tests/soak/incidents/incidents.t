@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 1800 s; needs: clients
 # Causes each incident in one cluster, applies its reference repair, and prints the totals on the last line.
 #
 #   NAMES   only these incidents

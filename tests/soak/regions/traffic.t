@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 690 s; needs: clients
 # Two regions with a round trip of 150 ms and 1 % loss, on the fake engine: m1 and m2 are in eu, m3 and m4 in us. Each
 # machine but m1 has a replica. MINUTES (10) is the time in which no alert may arrive.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 700 s
 # The last part of `make check-unattended`: schedules on three machines with real engines, while daemons and machines
 # fail and the clock of one timerd is wrong. Then the machine on which everything was set up is switched off.
 #

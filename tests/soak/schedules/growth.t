@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 600 s; needs: clients
 # With small stream limits, RUNS runs on the fake engine neither fill the store nor push out a revision or the record of
 # a deploy, and the daemons' memory stays within 5 % of what it is after the first third.
 . tests/lib/tap.sh

@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: soak, 930 s; needs: clients; alone: its machines must get the half of a core that each is allowed
 # Runs the main commands on three slow machines: each has half a core, 200 ms for an fsync, and an engine that stalls for up
 # to 8 s. Each of SEEDS is one round. TESTED names the directory with the programs of another build.
 . tests/lib/tap.sh
@@ -133,4 +134,4 @@ for group in /sys/fs/cgroup/cpu/"${work##*/}"-m?; do
 	[ ! -d "$group" ] || rmdir "$group"
 done
 echo "slow: commands=$commands failed=$failed moved=$moved"
-[ "$tap_failed" -eq 0 ]
+done_testing

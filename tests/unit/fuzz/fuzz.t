@@ -1,4 +1,5 @@
 #!/bin/sh
+# test: long, 200 s; needs: fuzzers
 # Runs every fuzz target with its committed corpus and for a few more seconds; see tests/unit/fuzz/run.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

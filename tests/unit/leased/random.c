@@ -2,6 +2,8 @@
  * the store and the agents fail, and leased is killed. Afterwards every deploy's record must agree
  * with the log, and nothing may be pending.
  *
+ * test: long, 60 s
+ *
  *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/acting.h"
 #include "tests/lib/processor-time.h"

@@ -49,7 +49,7 @@ async def booted_machines(sources: Sources, logs: Path) -> AsyncIterator[list[Ma
         machines = [Machine(number, lab, log) for number in (1, 2, 3)]
         try:
             for machine in machines:
-                subprocess.run(['tests/bench/rivals-lab/make-disk', lab, machine.name, sources.tree, sources.programs],
+                subprocess.run(['tests/lib/rivals/make-disk', lab, machine.name, sources.tree, sources.programs],
                                stdout=log, stderr=log, check=True)
                 await machine.boot()
             await asyncio.gather(*(machine.retry('docker info') for machine in machines))

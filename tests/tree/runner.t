@@ -1,25 +1,33 @@
 #!/bin/sh
-# tests/check-all remembers, orders and continues the long tests. Here they are the targets of a small Makefile.
+# test: long, 200 s
+# `tests/run --remember` remembers, orders and continues tests. Here they are the files of a small tree.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
-check_all=$PWD/tests/check-all
-is "$(grep -o '^[a-z][^ ]*' tests/long-tests | while read -r name; do
-	grep -Eq "(^| )check-$name: prepare-$name( |\$)" Makefile || echo "$name"
-done)" '' 'each row of the real table is a target that gets its needs'
-
+mkdir "$work/tree"
+cp -r --parents tests/run tests/lib/runner "$work/tree"
 unset BUILD MINUTES NAMES
-export XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL="$work/gitconfig" work
+export JOBS=1 XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL="$work/gitconfig" work
 git init -q "$work/tree" 2>"$work/git.log" && cd "$work/tree" || bail "cannot make a repository: $(cat "$work/git.log")"
-mkdir tests
+mkdir tests/x
 echo build >.gitignore
-printf '%s yes need\n' 'a 5' 'b 5' 'c 5' 'long ?' >tests/long-tests
+printf '#!/bin/sh\necho left out: one check\n' | install /dev/stdin tests/skips
 cat >Makefile <<'END'
-prepare-%:
-	@echo $*:$(PREPARED) >>$(work)/prepared && [ ! -e $(work)/$*.unprepared ]
-check-%: prepare-%
-	@echo $*$(CASES) >>$(work)/ran && { [ ! -e $(work)/$*.sh ] || exec sh $(work)/$*.sh; }
+need-%:
+	@echo $* >>$(work)/prepared && [ ! -e $(work)/$*.unprepared ]
 END
+
+# add_test NAME SECONDS [CLAUSE]: the test passes, unless $work/NAME.sh ends it.
+add_test() {
+	install /dev/stdin "tests/x/$1.t" <<-END
+	#!/bin/sh
+	# test: long, $2 s; needs: for-$1; uncontained: it is a sample${3:+; $3}
+	echo $1\$CASES >>$work/ran
+	[ ! -e $work/$1.sh ] || . $work/$1.sh
+	printf 'ok 1\n1..1\n'
+	END
+}
+add_test a 5 && add_test b 5 && add_test c 5 && add_test long 1800
 
 git config --global user.name test && git config --global user.email test@example.test
 : >source
@@ -35,12 +43,12 @@ runs() {
 	expected=$1 name=$2
 	shift 2
 	: >"$work/ran"
-	run env "$@" "$check_all"
+	run env "$@" tests/run --prepare --remember tests/x
 	is "$(xargs echo "$code" <"$work/ran")" "$expected" "$name" || diag "$out$err"
 }
 
 summary() {
-	echo "$out" | sed '1,/^this commit/d' | tr -s ' ' | paste -s -d '|'
+	echo "$out" | sed '1,/^this commit/d' | sed 's,tests/x/,,; s/\.t / /' | tr -s ' ' | paste -s -d '|'
 }
 
 commit
@@ -48,13 +56,13 @@ first=$(git rev-parse --short=8 HEAD)
 echo 'echo not ok - the cause; seq 30; exit 1' >"$work/b.sh"
 runs '1 a b c' 'a failure ends nothing, and a test that does not fit is left' MINUTES=5 CASES=some
 like "$out" '^ +not ok - the cause' 'the failed check is shown'
-is "$(xargs <"$work/prepared")" 'a: b:need c:need' 'a need is prepared once'
+is "$(xargs <"$work/prepared")" 'programs for-a for-b for-c' 'a need is prepared once'
 commit
-echo 'echo left out: one check' >"$work/a.sh"
-runs '0 a' 'NAMES selects tests' NAMES=a
+echo 'echo "ok 1 # SKIP a reason"; echo 1..1; exit' >"$work/a.sh"
+runs '0 a' 'NAMES selects tests' NAMES=tests/x/a.t
 runs 1 'MINUTES=0 runs nothing' MINUTES=0
 is "$(summary)" " a passed on this commit; checks left out: 1| b FAILED on an earlier one: $first|\
- c passed on an earlier one: $first| long not run|all: passed=1 passed_earlier=1 failed=1 not_run=1" 'the summary has each state'
+ c passed on an earlier one: $first| long not run|tests/x: passed=1 passed_earlier=1 failed=1 not_run=1" 'the summary has each state'
 
 rm "$work"/?.sh
 commit
@@ -64,7 +72,7 @@ runs 0 'another clone repeats nothing'
 
 commit
 echo 'echo $$ >$work/pid; exec sleep 100' >"$work/c.sh"
-start "$work/log" "$check_all"
+start "$work/log" tests/run --prepare --remember tests/x
 within 30 test -s "$work/pid"
 runs 2 'a second run beside the first is refused'
 kill -TERM "$started"
@@ -72,7 +80,7 @@ wait "$started"
 is $? 130 'a run is interrupted'
 ok 'its test has ended' within 30 gone "$(cat "$work/pid")"
 rm "$work/c.sh"
-printf 'c passed commit=%s tr' "$(git rev-parse HEAD)" >>"$work/cache/ployz/long-tests"
+printf 'tests/x/c.t passed commit=%s tr' "$(git rev-parse HEAD)" >>"$work/cache/ployz/results"
 runs '0 c a' 'the next run continues there, also after a line that was cut off'
 runs 0 'and is recorded'
 
@@ -82,30 +90,42 @@ runs 0 'another message and a log at the top repeat nothing'
 
 commit
 echo 'exit 1' >"$work/a.sh"
-runs '1 a' 'a test fails' NAMES=a
+runs '1 a' 'a test fails' NAMES=tests/x/a.t
 rm "$work/a.sh"
 : >tests/added
-runs '0 a' 'and passes with uncommitted changes' NAMES=a
-runs 0 'which is remembered' NAMES=a
+runs '0 a' 'and passes with uncommitted changes' NAMES=tests/x/a.t
+runs 0 'which is remembered' NAMES=tests/x/a.t
 rm tests/added
 commit
 runs 1 'without these changes, the failure stays' MINUTES=0
 echo 'echo edit >>source && git checkout -q source' >"$work/a.sh"
 runs '1 a' 'an edit during a test ends the run, also if it is undone'
 like "$out" 'source has changed' 'the file is named'
-echo 'echo Result: NOTESTS' >"$work/a.sh"
-runs '1 a' 'neither that run nor one that skips everything is a pass' NAMES=a
+echo 'echo "1..0 # SKIP a reason"; exit' >"$work/a.sh"
+runs '1 a' 'neither that run nor one that skips everything is a pass' NAMES=tests/x/a.t
 
-: >"$work/b.unprepared"
-runs 1 'a test fails if its needs cannot be prepared' NAMES=b
+: >"$work/for-b.unprepared"
+runs 1 'a test fails if its needs cannot be prepared' NAMES=tests/x/b.t
 runs 2 'an unknown name is refused' NAMES=typo
 runs 2 'and minutes that are no number' MINUTES=1h
 
-printf '%s need\n' 'left 5 no' 'alone 5 yes' 'right 5 no' >tests/long-tests
+for ending in 'echo ok 1; exit' 'echo ok 1; echo 1..2; exit' 'echo 1..0; exit' 'echo not ok 1; echo 1..1; exit' 'kill -9 $$'; do
+	echo "$ending" >"$work/a.sh"
+	run tests/run tests/x/a.t
+	exits 1 "a test fails with: $ending"
+done
+: >tests/x/bare.t
+runs 2 'a file without a header line is refused'
+add_test bare 5 alone
+runs 2 'and so is one that must run alone without a reason'
+
+unset JOBS
+rm tests/x/*
+add_test left 7 && add_test alone 6 'alone: it is a sample' && add_test right 5
 mkfifo "$work/meeting"
 echo 'timeout 30 cat $work/meeting && : >$work/left.ended' >"$work/left.sh"
 echo 'timeout 30 tee $work/meeting && : >$work/right.ended' >"$work/right.sh"
-echo 'ls $work/left.ended $work/right.ended' >"$work/alone.sh"
-run "$check_all"
+echo 'ls $work/left.ended $work/right.ended || exit' >"$work/alone.sh"
+run tests/run --prepare --remember tests/x
 exits 0 'two tests run side by side, unless one must run alone'
 done_testing
