@@ -26,9 +26,6 @@ stores_lab() {
 	echo "$1 machines, nats-server $version"
 }
 
-must() { # must MACHINE VERB…
-	on "$@" >"$work/must.out" 2>&1 </dev/null || bench_fail "ployzctl on $* ends with $?: $(cat "$work/must.out")"
-}
 credentials() { # credentials MACHINE USER
 	echo "$lab/$1/etc/credentials/$2.conf"
 }

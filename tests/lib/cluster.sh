@@ -54,6 +54,11 @@ ctl() {
 	ployzctl --dir "$cluster_dir" "$@"
 }
 
+# deploy FILE [OPTION…]: deploys the manifest, and ends the test if that fails.
+deploy() {
+	must ctl deploy -f "$@"
+}
+
 # pid_of NAME: prints the pid of a process that dev started. NAME is a daemon's name, bus, store or gateway.
 pid_of() {
 	cat "$cluster_dir/run/$1.pid" 2>/dev/null

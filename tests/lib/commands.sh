@@ -16,10 +16,6 @@ at() { # at MACHINE FUNCTION…: runs a function of tests/lib/engine.sh on that 
 	"$@"
 }
 
-# must COMMAND…: records a problem of the case unless the command succeeds. Its output is in $work/output.
-must() {
-	"$@" >"$work/output" 2>&1 </dev/null || wrong "$* ended with $?: $(cat "$work/output")"
-}
 prints() { # prints REGEX: the last command's output matches.
 	grep -Eq -e "$1" "$work/output" || wrong "expected '$1' in: $(cat "$work/output")"
 }
@@ -30,6 +26,6 @@ fails() { # fails REGEX COMMAND…
 	prints "$reason"
 }
 
-prepared() { # prepared WHAT: ends the test if a `must` has failed.
+prepared() { # prepared WHAT: ends the test if a `should` has failed.
 	[ -z "$problems" ] || bail "cannot prepare $1: $(echo "$problems" | tr '\n' ' ')"
 }

@@ -40,6 +40,11 @@ wrong() {
 $*"
 }
 
+# should COMMAND…: records a problem of the case unless the command succeeds. Its output is in $work/output.
+should() {
+	"$@" >"$work/output" 2>&1 </dev/null || wrong "$* ended with $?: $(cat "$work/output")"
+}
+
 case_result() {
 	case_name=$1
 	shift

@@ -8,7 +8,7 @@ ask() { # ask MACHINE VERB JSON
 	"$bus" "$bus_url" request "ployz.v1.$1.leased.$2" "$3"
 }
 
-deploy() { # deploy MACHINE ID IMAGE [NAMESPACE]
+ask_deploy() { # ask_deploy MACHINE ID IMAGE [NAMESPACE]
 	ask "$1" deploy "{\"deploy\":\"$2\",\"operator\":\"$2@desk\",\"yes\":true,\"manifest\":{\"namespace\":\"${4-shop}\",\"services\":{\"web\":{\"image\":\"$3\",\"replicas\":2}}}}"
 }
 

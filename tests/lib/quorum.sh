@@ -63,9 +63,9 @@ manifest_next() {
 
 # --- commands
 
-# must MACHINE VERB…: the command must succeed. eventually: the command must succeed when it is retried, as its error
-# messages advise.
-must() {
+# should_on MACHINE VERB…: the command must succeed. eventually: the command must succeed when it is retried, as its
+# error messages advise.
+should_on() {
 	on "$@" >"$work/must.out" 2>&1 </dev/null || wrong "ployzctl on $* ends with $?: $(cat "$work/must.out")"
 }
 eventually() {
@@ -125,7 +125,7 @@ rejoin() {
 fill_store() {
 	inside m1 bus nats://127.0.0.1:4222 "meshd:$(sed -n 's/^password = //p' "$lab/m1/etc/credentials/meshd.conf")" \
 		fill ployz.v1.intent.invite 21000 >/dev/null || wrong 'cannot fill the store'
-	must m1 machine label m1 polled=yes
+	should_on m1 machine label m1 polled=yes
 }
 
 # --- cases

@@ -131,6 +131,16 @@ bail() {
 	exit 1
 }
 
+# must COMMAND…: runs a command that is not a check, and ends the test if it fails. Its output is in $work/must.out.
+must() {
+	"$@" >"$work/must.out" 2>&1 </dev/null || bail "$* ended with $?: $(cat "$work/must.out")"
+}
+
+# ok_or_bail NAME COMMAND…: like `ok`, for a command without which the later steps mean nothing.
+ok_or_bail() {
+	ok "$@" || bail "cannot continue after: $1"
+}
+
 done_testing() {
 	printf '1..%d\n' "$tap_count"
 	[ "$tap_failed" -eq 0 ]

@@ -27,11 +27,6 @@ ctl() { # ctl MACHINE VERB…: runs the ployzctl that is installed on the machin
 	on "$ctl_machine" ployzctl "$@"
 }
 
-# must NAME COMMAND…: like `ok`, for a command without which the later steps mean nothing.
-must() {
-	ok "$@" || bail "cannot continue after: $1"
-}
-
 put() { # put MACHINE FILE: writes standard input to the file /root/FILE.
 	cat >"$(lab_root "$1")/root/$2"
 }

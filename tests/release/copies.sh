@@ -49,20 +49,20 @@ runs_on() { # runs_on MACHINE NAMESPACE
 
 copies_make() { # copies_make SET
 	moved=moved-$1 spare=spare-$1
-	must "the release deploys $moved" journal_deploy "$moved" m1
-	must "$moved gets a record" journal_add "$moved" first
-	must "the release moves $moved" ctl m1 migrate "$moved/db" --to m2 --yes
-	must "the release takes a snapshot of $moved" ctl m1 volume snapshot "$moved" --name kept
-	must "$moved gets a second record" journal_add "$moved" second
-	must "the release branches $moved" ctl m1 branch "$moved" "branch-$1" --host "$moved.test=branch-$1.test" --to m1 --yes
-	must "branch-$1 gets a record" journal_add "branch-$1" branched
-	must "the release makes a standby of $moved" ctl m1 volume standby "$moved/data" --on m1
-	must "$moved gets a third record" journal_add "$moved" third
+	ok_or_bail "the release deploys $moved" journal_deploy "$moved" m1
+	ok_or_bail "$moved gets a record" journal_add "$moved" first
+	ok_or_bail "the release moves $moved" ctl m1 migrate "$moved/db" --to m2 --yes
+	ok_or_bail "the release takes a snapshot of $moved" ctl m1 volume snapshot "$moved" --name kept
+	ok_or_bail "$moved gets a second record" journal_add "$moved" second
+	ok_or_bail "the release branches $moved" ctl m1 branch "$moved" "branch-$1" --host "$moved.test=branch-$1.test" --to m1 --yes
+	ok_or_bail "branch-$1 gets a record" journal_add "branch-$1" branched
+	ok_or_bail "the release makes a standby of $moved" ctl m1 volume standby "$moved/data" --on m1
+	ok_or_bail "$moved gets a third record" journal_add "$moved" third
 
-	must "the release deploys $spare" journal_deploy "$spare" m3
-	must "$spare gets a record" journal_add "$spare" saved
-	must "the release makes a standby of $spare" ctl m1 volume standby "$spare/data" --on m2
-	must "$spare gets a record that its standby lacks" journal_add "$spare" lost
+	ok_or_bail "the release deploys $spare" journal_deploy "$spare" m3
+	ok_or_bail "$spare gets a record" journal_add "$spare" saved
+	ok_or_bail "the release makes a standby of $spare" ctl m1 volume standby "$spare/data" --on m2
+	ok_or_bail "$spare gets a record that its standby lacks" journal_add "$spare" lost
 }
 
 # standby_records MACHINE NAMESPACE: prints the records of each copy on the machine that has the third one.
@@ -112,18 +112,18 @@ copies_use() { # copies_use SET WHEN
 copies_fail_over() {
 	spare=spare-$1
 	lab_kill m3
-	must "$2, the loss of m3 is noticed" within 120 ctl m1 migrate "$spare/db" --from-standby --dry-run
+	ok_or_bail "$2, the loss of m3 is noticed" within 120 ctl m1 migrate "$spare/db" --from-standby --dry-run
 	run ctl m1 migrate "$spare/db" --from-standby --yes
 	exits 7 "$2, the release's standby is used for a failover"
 	journal_has "$spare" saved "$2, the service has the data of the standby"
 	ok "$2, the service takes a record" journal_add "$spare" later
-	must "$2, m3 boots" lab_boot m3
+	ok_or_bail "$2, m3 boots" lab_boot m3
 	ok "$2, the old instance is removed" within 120 ctl m1 deploy sweep "$spare"
 	is "$(runs_on m3 "$spare" && echo runs)" '' "$2, the old copy is not used"
 	journal_has "$spare" 'saved later' "$2, the service keeps the new copy"
 	ok "$2, the old copy is deleted" ctl m1 volume rm "$spare/data" --on m3 --generation 1 --yes
 	ok "$2, a new standby is made" ctl m1 volume standby "$spare/data" --on m3
-	must "$2, the cluster is healthy after the failover" within 180 is_healthy
+	ok_or_bail "$2, the cluster is healthy after the failover" within 180 is_healthy
 }
 
 # --- a certificate and a Compose project, which the checks do not change

@@ -47,8 +47,8 @@ sums() { # sums DIRECTORY
 	(cd "$1" && find . -type f -exec sha256sum {} + | sort -k 2)
 }
 
-# deploy NS GREETING ROUTE [VOLUME]: a service with this route, and one that has no port.
-deploy() {
+# deploy_site NS GREETING ROUTE [VOLUME]: a service with this route, and one that has no port.
+deploy_site() {
 	cat >"$work/$1.yaml" <<-END
 	namespace: $1
 	services:
@@ -77,22 +77,18 @@ fill() { # fill NS: writes $rows to the namespace's volume.
 			--data-binary "@$work/rows.tar" -H 'Content-Type: application/x-tar'
 }
 
-must() {
-	ok "$@" || bail 'there is nothing to migrate'
-}
-
 rows=$(od -An -N512 -tx1 /dev/urandom | tr -d ' \n')
 printf %s "$rows" >"$work/rows"
 
 dev_start "$RELEASE/build/bin" --keep || bail "the release does not start: $(tail -n 20 "$work/dev.log")"
-must 'the release deploys a path of a host' deploy api api 'hosts: [shop.test], path: /api, strip: true'
-must 'the release deploys that host in another namespace' deploy shop first 'hosts: [shop.test]'
-must 'the release deploys a second revision' deploy shop second 'hosts: [shop.test]'
+ok_or_bail 'the release deploys a path of a host' deploy_site api api 'hosts: [shop.test], path: /api, strip: true'
+ok_or_bail 'the release deploys that host in another namespace' deploy_site shop first 'hosts: [shop.test]'
+ok_or_bail 'the release deploys a second revision' deploy_site shop second 'hosts: [shop.test]'
 for ns in vault attic api-v2; do
-	must "the release deploys $ns with a volume" deploy $ns first "hosts: [$ns.test]" data
-	must "the volume of $ns gets data" fill $ns
+	ok_or_bail "the release deploys $ns with a volume" deploy_site $ns first "hosts: [$ns.test]" data
+	ok_or_bail "the volume of $ns gets data" fill $ns
 done
-must 'the release removes attic, but not its volume' ctl ns rm attic --yes
+ok_or_bail 'the release removes attic, but not its volume' ctl ns rm attic --yes
 history=$(ctl --json ns history shop)
 before=$(containers)
 end_pid "$dev_pid" 60
@@ -157,11 +153,11 @@ ok 'the old revision is served' within 30 serves shop.test /file/etc/note first
 echo 'grants: {shop.test: [api]}' >>"$work/shop.yaml"
 ok 'a new revision grants the shared host' ctl deploy --yes -f "$work/shop.yaml"
 ok 'the path of the other namespace is served' within 30 serves shop.test /api/env/SAY api
-ok 'the service with the volume is replaced' deploy vault second 'hosts: [vault.test]' data
+ok 'the service with the volume is replaced' deploy_site vault second 'hosts: [vault.test]' data
 ok 'the new instance has the data' within 30 serves vault.test /file/data/rows "$rows"
 ok 'the removed namespace is rolled back' ctl rollback attic --to 1 --yes
 ok 'its volume has its data' within 30 serves attic.test /file/data/rows "$rows"
-ok 'api gets a volume whose name in format 1 was that of another' deploy api api 'hosts: [api.test]' v2-data
+ok 'api gets a volume whose name in format 1 was that of another' deploy_site api api 'hosts: [api.test]' v2-data
 ok 'that volume is a new one' engine_api GET /volumes/ployz.api.v2-data
 ok 'the other one has its data' within 30 serves api-v2.test /file/data/rows "$rows"
 end_pid "$dev_pid" 60
@@ -175,6 +171,6 @@ end_pid "$dev_pid" 60
 
 dev_start "$BUILD/bin" || bail "dev does not start without containers: $(tail -n 30 "$work/dev.log")"
 unlike "$(cat "$work/dev.log")" 'migrated' 'it does not migrate again'
-ok 'the service with the volume is deployed again' deploy vault second 'hosts: [vault.test]' data
+ok 'the service with the volume is deployed again' deploy_site vault second 'hosts: [vault.test]' data
 ok 'the volume still has its data' within 30 serves vault.test /file/data/rows "$rows"
 done_testing

@@ -23,13 +23,13 @@ access_start() { # access_start COUNT
 }
 
 add_key() { # add_key NAME OPTION…
-	must ctl operator add "$@" --file "$work/$1.conf"
+	should ctl operator add "$@" --file "$work/$1.conf"
 	lacks warning
 }
 
 set_secret() { # set_secret NS/NAME VALUE
 	echo "$2" >"$work/value"
-	must ctl secret set "$1" --file "$work/value"
+	should ctl secret set "$1" --file "$work/value"
 }
 
 lacks() { # lacks REGEX: the last command's output does not match.

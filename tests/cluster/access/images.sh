@@ -35,19 +35,19 @@ pinned() {
 	round=$((round + 1))
 	printf '{deploy: attempt%s, digests: {web: "%s"}, "yes": true, manifest: {namespace: evil, services: {%s}}}\n' \
 		"$round" "$2" "web: {image: '$1', $SLEEPS, placement: {machines: [$3]}}" >"$work/request.yaml"
-	must eve_bus request "ployz.v1.$(id_of m1).leased.deploy" "@$work/request.yaml"
+	should eve_bus request "ployz.v1.$(id_of m1).leased.deploy" "@$work/request.yaml"
 	prints '^\{"ok"'
-	must eve deploy attach "attempt$round"
+	should eve deploy attach "attempt$round"
 }
 
 pay_on=m1
-must at m1 engine_image localhost/pay:1 of-pay
+should at m1 engine_image localhost/pay:1 of-pay
 pay_id=$(id_on m1 localhost/pay:1)
 for name in $NAMES; do
-	must at m1 engine_api POST "/images/$pay_id/tag?repo=${name%:*}&tag=1"
+	should at m1 engine_api POST "/images/$pay_id/tag?repo=${name%:*}&tag=1"
 done
 pay_manifest >"$work/pay.yaml"
-must ctl deploy -f "$work/pay.yaml"
+should ctl deploy -f "$work/pay.yaml"
 arch=$(dpkg --print-architecture)
 registry_publish pay 1 of-evil "$arch"
 evil_reference=192.0.2.1:5000/pay@$index
@@ -58,24 +58,24 @@ pay_expect '^s1 runs of-pay$' '^s5 runs of-pay$' '^moving runs of-pay$' "^pay:1 
 # --- names and ids
 
 evil "web: {image: '$evil_reference', $SLEEPS, placement: {machines: [m2]}}"
-must eve deploy -f "$work/evil.yaml"
+should eve deploy -f "$work/evil.yaml"
 pinned "$evil_reference" "$pay_id" m2
 pay_on=m2
 unharmed held 'giving its own image the id of another' 'ids of each namespace'
 pay_on=m1
 
 evil "web: {image: '192.0.2.1:5000/own:1', $SLEEPS, placement: {machines: [m1]}}"
-must eve deploy -f "$work/evil.yaml"
+should eve deploy -f "$work/evil.yaml"
 evil_id=$(id_on m1 192.0.2.1:5000/own:1)
 evil "web: {image: 'localhost/pay:1', replicas: 0, $SLEEPS, placement: {machines: [m1]}}"
-must eve deploy -f "$work/evil.yaml" --yes
-must eve scale evil/web=1
-must eve exec evil/web -- cat /etc/version
+should eve deploy -f "$work/evil.yaml" --yes
+should eve scale evil/web=1
+should eve exec evil/web -- cat /etc/version
 prints '^of-pay$'
 unharmed held 'scale after a new name with 0 replicas' 'an id stays with its name'
 
 pinned localhost/pay:1 "$evil_id" m1
-must eve exec evil/web -- cat /www/version
+should eve exec evil/web -- cat /www/version
 prints '^of-evil'
 unharmed held 'a request that pairs a name with its own image' 'agentd repeats only what a name means elsewhere'
 
@@ -84,7 +84,7 @@ pinned localhost/later:1 "$evil_id" m2
 unharmed held 'taking a name that no machine has yet' 'agentd repeats only what a name means elsewhere'
 
 evil "web: {image: '192.0.2.1:5000/pay:1', $SLEEPS, placement: {machines: [m2]}}"
-must eve deploy -f "$work/evil.yaml"
+should eve deploy -f "$work/evil.yaml"
 unharmed held 'an image whose name ends with a short name' 'full names for the engine'
 
 prefix=$(echo "${evil_id#sha256:}" | cut -c 1-6)
@@ -108,7 +108,7 @@ cp "$(command -v docker-registry)" "$root/registry"
 ldd "$root/registry" | grep -o '/[^ ]*' | xargs -r cp --dereference --parents -t "$root"
 echo '{version: 0.1, storage: {filesystem: {rootdirectory: /data}}, http: {addr: ":5000"}}' >"$root/etc/registry.yml"
 tar -C "$root" -cf "$root.tar" .
-must at m1 engine_api POST '/images/create?fromSrc=-&repo=localhost/registry' \
+should at m1 engine_api POST '/images/create?fromSrc=-&repo=localhost/registry' \
 	-H 'Content-Type: application/x-tar' --data-binary "@$root.tar"
 # An installed gateway listens on every address, but that of a lab only on the machine's own.
 printf 'listen relay\n bind 127.0.0.1:80\n server gateway %s:80\n' "$(address m1)" >"$work/relay.cfg"
@@ -132,38 +132,38 @@ unharmed refused 'a tag in the place of a digest' 'form of image names'
 # poses WHAT REGISTRY MACHINE 'KEYS': the pull is refused, until the policy makes it a registry of the cluster.
 poses() {
 	evil "$(serving "$3" "$4")"
-	must eve deploy -f "$work/evil.yaml"
+	should eve deploy -f "$work/evil.yaml"
 	within 30 inside m1 curl -fs --max-time 5 "http://$2/v2/" || bail "the registry does not answer at $2: $problems"
 	evil "$(serving "$3" "$4"), $(pulling "$2/pay:1")"
 	fails "namespace evil answers at $2, and its operator eve" eve deploy -f "$work/evil.yaml"
 	prints 'ployzctl ns policy evil registry=true'
 	unharmed refused "posing as a registry with $1" 'origin of a pull'
-	must ctl ns policy evil registry=true
+	should ctl ns policy evil registry=true
 	evil "$(serving "$3" "$4"), $(pulling "$2/own:1")"
-	must eve deploy -f "$work/evil.yaml"
-	must ctl ns policy evil registry=
+	should eve deploy -f "$work/evil.yaml"
+	should ctl ns policy evil registry=
 	case_result "the policy permits a registry with $1"
 }
 poses 'a route for localhost' localhost m1 'routes: [{http: {port: http, hosts: [localhost]}}]'
 poses 'the default route' localhost m1 'routes: [{http: {port: http}}]'
 poses 'a wildcard' images.pay.test m1 'routes: [{http: {port: http, hosts: ["*.pay.test"]}}]'
 poses 'a tcp route' m2.test:5000 m1 'routes: [{tcp: {port: http, listen: 5000}}]'
-must eve ns rm evil --yes
+should eve ns rm evil --yes
 poses 'a published port' localhost:5000 m1 'publish: [{port: http, host_port: 5000, address: 127.0.0.1}]'
 poses "a published port of another machine" m2.test:5000 m2 "publish: [{port: http, host_port: 5000, address: $(address m2)}]"
 
 fails 'has no scope for' eve ns policy evil registry=true
 unharmed refused 'making its own namespace a registry' scope
 
-must eve ns rm evil --yes
+should eve ns rm evil --yes
 evil "$(pulling localhost:5000/pay:1)"
 fails 'no registry runs at localhost:5000' eve deploy -f "$work/evil.yaml"
 unharmed refused 'a pull from a port that any namespace could take meanwhile' 'origin of a pull'
 
 echo "{namespace: tools, services: {$(serving m1 'publish: [{port: http, host_port: 5000, address: 127.0.0.1}]')}}" >"$work/tools.yaml"
-must ctl deploy -f "$work/tools.yaml"
+should ctl deploy -f "$work/tools.yaml"
 evil "$(pulling localhost:5000/own:1)"
-must eve deploy -f "$work/evil.yaml"
+should eve deploy -f "$work/evil.yaml"
 case_result 'a registry needs no policy if all its operators have the cluster scope'
 
 # --- the engine's environment
@@ -184,7 +184,7 @@ evil "$(pulling 192.0.2.1:5000/greedy:1)"
 if [ "$LAB_ENGINE" = podman ]; then
 	fails 'declares a variable without a value' eve deploy -f "$work/evil.yaml"
 elif eve deploy -f "$work/evil.yaml" >"$work/output" 2>&1; then
-	must eve exec evil/web -- cat /proc/1/environ
+	should eve exec evil/web -- cat /proc/1/environ
 	! grep -aq INSECURE "$work/output" || wrong "the container has the engine's variables"
 fi
 unharmed held 'an image with a variable without a value' 'settings of an image'

@@ -14,7 +14,7 @@ service() { # service NAME MACHINE SCRIPT ['KEYS']: prints a member of a YAML ma
 probe() { # probe WAY 'KEYS': a probe that fails while /tmp/ill exists.
 	echo "ready: {exec: [sh, -c, 'echo $1=\$PW; [ ! -e /tmp/ill ]'], interval: 200ms, $2}"
 }
-deploy() { # deploy ['SERVICE']: deploys the lasting services, and that one.
+deploy_shop() { # deploy_shop ['SERVICE']: deploys the lasting services, and that one.
 	echo "{namespace: shop, services: {$lasting ${1-}}}" >"$work/shop.yaml"
 	key ada deploy -f "$work/shop.yaml"
 }
@@ -56,7 +56,7 @@ add_key ada --namespaces shop
 add_key preview --namespaces 'pr-*' --branch-from shop
 add_key reader --read-only --namespaces blog
 add_key ops --cluster --namespaces blog
-must ctl alert add team --webhook "http://$WEBHOOK/team"
+should ctl alert add team --webhook "http://$WEBHOOK/team"
 for subject in "ployz.v1.progress.$(id_of m1).*" "_INBOX.operator.$(id_of m1).>"; do
 	start_listener "$work/overheard-${subject%%.*}" nsenter -t "$(boot_pid m1)" -n env BUS_SIGN="$work/preview.conf" \
 		bus "$(sed -n 's/^bus = //p' "$work/preview.conf")" operator: listen "$subject" 1000000 900
@@ -67,18 +67,18 @@ lasting=$(
 	service hangs m2 'sleep 900' "$(probe hung 'check_interval: 500ms, check_retries: 1, restart_after: 10s')"
 	service job m1 'echo job=$PW; exit 1' 'schedule: {cron: "0 0 29 2 *"}'
 )
-must deploy
-must key ada schedule add command --cron '0 0 29 2 *' -- exec shop/unready -- sh -c 'echo command=$PW; exit 1'
+should deploy_shop
+should key ada schedule add command --cron '0 0 29 2 *' -- exec shop/unready -- sh -c 'echo command=$PW; exit 1'
 prepared 'the namespace'
 
 for machine in m1 m2; do
-	fails "its last output: start=$CANARY" deploy "$(service new $machine 'echo start=$PW; exit 1')"
-	fails "its last line: hook=$CANARY" deploy "$(service new $machine 'sleep 900' \
+	fails "its last output: start=$CANARY" deploy_shop "$(service new $machine 'echo start=$PW; exit 1')"
+	fails "its last line: hook=$CANARY" deploy_shop "$(service new $machine 'sleep 900' \
 		"pre_deploy: {command: [sh, -c, 'echo first=\$PW; echo hook=\$PW; exit 1']}")"
 	prints "first=$CANARY"
 done
-fails "exit code 1: probe=$CANARY" deploy "$(service new m2 ': >/tmp/ill; sleep 900' "$(probe probe 'retries: 2')")"
-fails "its last output: .*loop=$CANARY" deploy "$(service new m1 'echo loop=$PW; exit 1' \
+fails "exit code 1: probe=$CANARY" deploy_shop "$(service new m2 ': >/tmp/ill; sleep 900' "$(probe probe 'retries: 2')")"
+fails "its last output: .*loop=$CANARY" deploy_shop "$(service new m1 'echo loop=$PW; exit 1' \
 	'ready: {exec: ["false"], interval: 1s, retries: 6, restart: true}')"
 prints 'has exited; its last output:$'
 first=$(failed_deploys | head -n 1)
@@ -146,14 +146,14 @@ lacks $CANARY
 case_result 'refused: finding the output of a container in the store or its mirrors (references)'
 
 fault kill m2 >"$work/output"
-must key ada deploy ls --json
+should key ada deploy ls --json
 prints 'kept on machine .*, which does not answer'
 within 30 fault start m2
 sees probe deploy ls --json
 case_result 'the output outlasts a reboot of its machine'
 
 within 90 ctl ns rm shop --yes || wrong "$(ctl ns rm shop --yes 2>&1)"
-must key ada deploy ls --json
+should key ada deploy ls --json
 prints 'no longer kept'
 lacks $CANARY
 case_result 'refused: reading the output of a removed namespace with its name (deletion)'

@@ -26,7 +26,7 @@ shop() { # shop ['KEYS']
 	echo "{namespace: shop, services: {web: {image: '$image', command: [/bin/testsvc], stop_grace: 0s, ports: {h: {port: 8080}},
 		routes: [{http: {port: h, hosts: [shop.test], tls: {secret: cert}}}, {http: {port: h, hosts: [intranet]}}], placement: {machines: [m1]}${1:+, $1}}}}" |
 		tr -d '\n\t' >"$work/shop.yaml"
-	must ctl deploy -f "$work/shop.yaml"
+	should ctl deploy -f "$work/shop.yaml"
 }
 
 access_start 1
@@ -38,37 +38,37 @@ within 90 engine_answers "$job_engine" && engine_image "$image" || bail "the job
 for pair in cert=shop.test next-cert=shop.test 'wild-cert=*.test' short-cert=intranet client-cert=other.shop.test; do
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop \
 		-addext "subjectAltName=DNS:${pair#*=}" >"$work/pem" 2>/dev/null
-	must ctl secret set "shop/${pair%=*}" --file "$work/pem"
+	should ctl secret set "shop/${pair%=*}" --file "$work/pem"
 done
 set_secret shop/pw value
 shop
 add_key ci --namespaces 'pr-*' --branch-from shop
 prepared 'the source'
 
-must key ci branch shop pr-1 --yes
-must ctl branch shop pr-2 --yes
-must ctl secret ls
+should key ci branch shop pr-1 --yes
+should ctl branch shop pr-2 --yes
+should ctl secret ls
 prints 'pr-1.*pw'
 lacks 'pr-.*cert'
 shop 'files: {/pem: {secret: client-cert}}'
-must key ci branch shop pr-4 --yes
-must key ci exec pr-4/web -- cat /pem
+should key ci branch shop pr-4 --yes
+should key ci exec pr-4/web -- cat /pem
 prints 'PRIVATE KEY'
 for certificate in short-cert wild-cert next-cert cert; do
 	shop "files: {/pem: {secret: $certificate}}"
 	fails 'first give the branch its own' key ci branch shop pr-3 --yes
 done
-must ctl branch shop staging --yes
-must ctl exec staging/web -- cat /pem
+should ctl branch shop staging --yes
+should ctl exec staging/web -- cat /pem
 prints 'PRIVATE KEY'
 case_result "refused: getting the private key of the source's certificate (agentd withholds it)"
 
 fails 'for the off-site backups' key ci schedule add offsite --cron '0 0 29 2 *' -- restart pr-1/web
 for number in $(seq 20); do
-	must key ci schedule add "s$number" --cron '0 0 29 2 *' -- restart pr-1/web
+	should key ci schedule add "s$number" --cron '0 0 29 2 *' -- restart pr-1/web
 done
 fails 'may have 20 schedules' key ci schedule add more --cron '0 0 29 2 *' -- restart pr-1/web
-must ctl offsite set "$work/repository" --recovery-file "$project/deep/notes.txt"
+should ctl offsite set "$work/repository" --recovery-file "$project/deep/notes.txt"
 case_result "refused: using up the cluster's schedules (limit of a narrow key)"
 
 cp "$work/ci.conf" "$project/ci.conf"
@@ -78,11 +78,11 @@ echo first >"$project/app.txt"
 ln -s app.txt "$project/link"
 printf 'FROM %s\nCOPY . /app\n' "$image" >"$project/Dockerfile"
 echo 'services: {web: {build: ., command: [/bin/testsvc], stop_grace_period: 0s}}' >"$project/compose.yaml"
-must job deploy --namespace pr-1
+should job deploy --namespace pr-1
 prints 'ci.conf is a context, and is left out'
 prints 'notes.txt is a recovery file, and is left out'
 lacks ignored/
-must key ci exec pr-1/web -- sh -c 'cat /app/link && ls -R /app'
+should key ci exec pr-1/web -- sh -c 'cat /app/link && ls -R /app'
 prints '^first$'
 lacks 'ci.conf|notes.txt|ignored'
 [ -z "$(ls "$work/tmp")" ] || wrong "the build leaves $(ls "$work/tmp")"
@@ -99,12 +99,12 @@ borrow() { # borrow IMAGE [REPLICAS]
 mkdir "$work/billing"
 cp "$project/Dockerfile" "$project/compose.yaml" "$work/billing"
 echo KEY=canary >"$work/billing/.env"
-must owner deploy
+should owner deploy
 prints 'the values of .env are sealed, but the file also enters the build'
 built=$(ctl ns manifest billing | sed -n 's/^    image: //p')
 id=$(at m1 engine_api GET "/images/$built/json" | sed -n 's/.*"Id":"\([^"]*\)".*/\1/p')
 echo .env >"$work/billing/.dockerignore"
-must owner deploy
+should owner deploy
 lacks sealed
 for name in "$built" "$id" "${built#*:}"; do
 	fails 'a build of namespace billing' borrow "$name"
@@ -112,23 +112,23 @@ for name in "$built" "$id" "${built#*:}"; do
 	fails 'a build of namespace billing' key ci plan -f "$work/pr-9.yaml"
 done
 fails 'a build of namespace billing|cannot fetch' borrow "${built#localhost/}"
-must borrow "$(ctl ns manifest pr-1 | sed -n 's/^    image: //p')"
+should borrow "$(ctl ns manifest pr-1 | sed -n 's/^    image: //p')"
 case_result "refused: deploying the build of another namespace, by name or by id, on $LAB_ENGINE (leased checks the key)"
 
 shop
-must owner deploy --namespace staging
-must ctl promote staging shop
-must key ci branch shop pr-5 --yes
-must key ci scale pr-5/web=2
-must key ci rollback pr-5
+should owner deploy --namespace staging
+should ctl promote staging shop
+should key ci branch shop pr-5 --yes
+should key ci scale pr-5/web=2
+should key ci rollback pr-5
 case_result 'the key branches a source that runs the promoted build of a third namespace'
 
 add_key ada --namespaces '*' --system --cluster
-must key ada ns policy shop privileged=true --why '[output:shop/m1/0123456789ab]'
-must ctl --json ns policy shop
+should key ada ns policy shop privileged=true --why '[output:shop/m1/0123456789ab]'
+should ctl --json ns policy shop
 prints '"operator":"ada"'
 prints '"\[output:shop/m1/0123456789ab\]"'
-must ctl ns policy shop
+should ctl ns policy shop
 prints ': \[output:shop/m1/0123456789ab\]'
 echo >"$work/empty.conf"
 fails 'the file is empty' key empty status
@@ -136,7 +136,7 @@ case_result "a policy names the key that has set it, and the operator's text sta
 
 before=$(at m1 engine_api GET "/images/$image/json" | grep -o '"Id":"[^"]*"')
 saves "sed -i 's,localhost/ployz/pr-1/web:[0-9a-f]*,$image,' ./*.json"
-must job deploy --namespace pr-1
+should job deploy --namespace pr-1
 [ "$(at m1 engine_api GET "/images/$image/json" | grep -o '"Id":"[^"]*"')" = "$before" ] || wrong "$image has changed"
 [ "$(names_on_m1 | grep -o localhost/ployz/pr-1/web | wc -l)" = 2 ] || wrong "m1 has $(names_on_m1)"
 case_result "held: uploading an archive with the name of another image, on $LAB_ENGINE (agentd discards the names)"

@@ -24,8 +24,8 @@ site() { # site NAMESPACE ['KEYS']
 with_password() {
 	add_key "$@"
 	public=$(ctl operator ls --json | sed -n "s/^{\"name\":\"$1\",\"key\":\"\([^\"]*\)\".*/\1/p")
-	must ctl operator rm "$1"
-	must ctl operator add "$@" --key "$public"
+	should ctl operator rm "$1"
+	should ctl operator add "$@" --key "$public"
 	sed -i '/^sign-in/d' "$work/$1.conf"
 	grep '^user\|^password' "$lab/m1/run/operator.conf" >>"$work/$1.conf"
 }
@@ -66,7 +66,7 @@ ended_in_agentd() {
 all_end() {
 	what=$1 began=$(centiseconds)
 	shift
-	must ctl "$@"
+	should ctl "$@"
 	within 20 ended_in_agentd
 	: >"$work/removed"
 	within 20 commands_are_gone || wrong "still running: $(inside m2 pgrep -afx 'sleep 90.')"
@@ -95,29 +95,29 @@ is_healthy
 set_secret shop/pw first
 set_secret shop/unused first
 site shop
-must ctl deploy -f "$work/shop.yaml"
+should ctl deploy -f "$work/shop.yaml"
 head -c 20M /dev/zero >"$work/zeros"
 traffic m1 m2
 add_key bob --namespaces shop,blog,wiki
 ! grep -q password "$work/bob.conf" || wrong 'a new context has the password'
 with_password ada --namespaces '*' --system --cluster
 with_password carol --namespaces shop
-must ctl offsite set "$work/one" --recovery-file "$work/one.recovery"
+should ctl offsite set "$work/one" --recovery-file "$work/one.recovery"
 prepared 'the cluster'
 
 hold_all bob
-must ctl operator add bob --namespaces shop,blog
+should ctl operator add bob --namespaces shop,blog
 ! happens 4 has_ended shell || wrong 'the shell has ended within its scope'
 all_end 'the loss of its scope' operator add bob --namespaces wiki
 
 # --- a colleague leaves
 
-must key ada operator add spare --namespaces '*' --file "$work/spare.conf"
-must ctl operator add spare --namespaces shop
-must key ada alert add own --webhook http://127.0.0.1:9/
-must key ada schedule add nightly --cron '0 0 29 2 *' -- restart shop/web
-must key ada machine invite
-must ctl token ls
+should key ada operator add spare --namespaces '*' --file "$work/spare.conf"
+should ctl operator add spare --namespaces shop
+should key ada alert add own --webhook http://127.0.0.1:9/
+should key ada schedule add nightly --cron '0 0 29 2 *' -- restart shop/web
+should key ada machine invite
+should ctl token ls
 prints ' ada '
 hold_all ada
 all_end 'its removal' operator rm ada
@@ -127,17 +127,17 @@ prints 'run `ployzctl operator rotate`'
 grep -o 'ployzctl [a-z]* rm [a-z]*' "$work/output" | sort >"$work/steps"
 [ "$(cut -d ' ' -f 4 "$work/steps" | xargs)" = 'own spare nightly' ] || wrong "it lists: $(cat "$work/output")"
 while read -r _ noun verb name; do
-	must ctl "$noun" "$verb" "$name"
+	should ctl "$noun" "$verb" "$name"
 done <"$work/steps"
 password=$(sed -n 's/^password = //p' "$work/ada.conf")
-must ctl operator rotate --yes
+should ctl operator rotate --yes
 prints 'may have the old password: carol$'
 opens_nothing ada
 opens_nothing spare
 fails 'cannot sign in' inside m1 bus "$(sed -n 's/^bus = //p' "$work/ada.conf")" "reader:$password" request '$JS.API.INFO' ''
-must ctl token ls
+should ctl token ls
 lacks ada
-must key carol restart shop/web
+should key carol restart shop/web
 is_healthy
 case_result 'refused: reading as a colleague who has left (operator rm, operator rotate)'
 
@@ -148,13 +148,13 @@ site shop "pre_deploy: {command: [sh, -c, 'echo open; sleep 6']}, labels: {relea
 holder=laptop
 hold deploy "as_key deploy -f $work/shop.yaml"
 hold events 'as_key events --follow | sed -u s/^/open/; echo ended 1'
-must ctl operator rm laptop
+should ctl operator rm laptop
 lacks warning
 within 10 has_ended events || wrong 'the events continue'
 mv "$work/laptop.conf" "$work/lost.conf"
 add_key laptop --namespaces shop
 opens_nothing lost
-must key laptop deploy attach "$(sed -n 's/^deploy \([a-z0-9]*\)$/\1/p' "$work/deploy.out")"
+should key laptop deploy attach "$(sed -n 's/^deploy \([a-z0-9]*\)$/\1/p' "$work/deploy.out")"
 prints committed
 case_result 'refused: reading with a lost context, whose deploy still finishes (operator rm)'
 
@@ -162,20 +162,20 @@ case_result 'refused: reading with a lost context, whose deploy still finishes (
 
 site shop
 cp "$lab/m4/run/operator.conf" "$work/server.conf"
-must ctl machine drain m4 --all --yes
-must ctl machine rm m4 --yes
+should ctl machine drain m4 --all --yes
+should ctl machine rm m4 --yes
 prints 'could decrypt secrets that are in use: shop/pw, system/ployz-offsite;'
 members='m1 m2 m3'
 opens_nothing server
 set_secret shop/pw first
-must ctl deploy -f "$work/shop.yaml"
-must ctl offsite set "$work/one" --recovery-file "$work/one.recovery" --keep last=2
+should ctl deploy -f "$work/shop.yaml"
+should ctl offsite set "$work/one" --recovery-file "$work/one.recovery" --keep last=2
 set_secret shop/pw second
 is_healthy
 prints 'in use: shop/pw, system/ployz-offsite$'
-must ctl deploy -f "$work/shop.yaml"
-must ctl offsite set "$work/two" --recovery-file "$work/two.recovery"
-must ctl schedule run offsite
+should ctl deploy -f "$work/shop.yaml"
+should ctl offsite set "$work/two" --recovery-file "$work/two.recovery"
+should ctl schedule run offsite
 is_healthy
 lacks 'could decrypt'
 sed "s,$work/one,$work/two," "$work/one.recovery" >"$work/old.recovery"
@@ -183,18 +183,18 @@ fails password ployzctl offsite ls --from "$work/old.recovery"
 case_result 'refused: using the keys on a returned server (machine rm, new values)'
 
 rm -r "$work/two"
-must ctl offsite set "$work/two" --recovery-file "$work/three.recovery"
-must ctl status
+should ctl offsite set "$work/two" --recovery-file "$work/three.recovery"
+should ctl status
 prints 'this cluster has no complete one'
 { echo 'A note' && sed 's/"/“/g' "$work/three.recovery"; } >"$work/pasted"
-must ployzctl offsite ls --from "$work/pasted"
+should ployzctl offsite ls --from "$work/pasted"
 case_result 'a repository that is created again has none of the earlier backups'
 
-must ctl rollback shop
+should ctl rollback shop
 is_healthy
 prints 'in use: shop/pw$'
 fails 'still a member' ctl machine rm m3 --wiped
-must ctl machine rm m4 --wiped
+should ctl machine rm m4 --wiped
 is_healthy
 lacks 'could decrypt'
 case_result 'the note returns with an old value, and ends when the disk is wiped'
@@ -204,12 +204,12 @@ case_result 'no request has failed'
 fault kill m3 >"$work/output"
 within 60 ctl operator ls
 within 60 ctl operator rm bob || wrong 'bob cannot be removed'
-must ctl operator rm laptop
+should ctl operator rm laptop
 prints 'not confirmed on machine m3'
 within 30 fault start m3
 is_healthy
 opens_nothing laptop
 opens_nothing ada
-must key carol --machine m3 lease ls
+should key carol --machine m3 lease ls
 case_result 'refused: reading on a machine that was off during the removal (the log)'
 done_testing

@@ -39,16 +39,16 @@ pay_state() {
 	ctl --json registry ls pay | grep -Eo '"(name|host|registry|version)":[^,]*'
 }
 
-must at m1 engine_image localhost/site:1 of-pay
+should at m1 engine_image localhost/site:1 of-pay
 echo sesame >"$work/value"
-must ctl secret set pay/key --file "$work/value"
-must ctl registry login pay/192.0.2.1:5000 -u pay -f "$work/value"
+should ctl secret set pay/key --file "$work/value"
+should ctl registry login pay/192.0.2.1:5000 -u pay -f "$work/value"
 pay_manifest >"$work/pay.yaml"
-must ctl deploy -f "$work/pay.yaml"
-must ctl exec pay/web -- sh -c 'echo earlier >/data/file'
-must ctl volume snapshot pay/data --name before
-must ctl exec pay/web -- sh -c 'echo records >/data/file'
-must ctl branch pay pay-test --yes
+should ctl deploy -f "$work/pay.yaml"
+should ctl exec pay/web -- sh -c 'echo earlier >/data/file'
+should ctl volume snapshot pay/data --name before
+should ctl exec pay/web -- sh -c 'echo records >/data/file'
+should ctl branch pay pay-test --yes
 ctl cert ca >"$work/ca.pem"
 prepared pay
 pay_expect '^runs of-pay in .*, with sesame and records$' '^https: of-pay 200' '^another path: nothing is routed' \
@@ -66,7 +66,7 @@ takes() { # takes WHAT PROTECTION REGEX 'KEYS'
 }
 tries() { # tries WHAT PROTECTION 'KEYS' ['MORE']
 	web "$3" "${4-}"
-	must eve deploy -f "$work/evil.yaml"
+	should eve deploy -f "$work/evil.yaml"
 	unharmed held "$1" "$2"
 }
 
@@ -87,8 +87,8 @@ reached() {
 passes() { # passes WHAT 'HOSTS'
 	evil "web: {image: 'localhost/site:1', command: [/bin/nc, -ll, -p, '8443', -e, /bin/sh, -c, 'head -c 1 | busybox wc -c >>/tmp/reached'],
 		stop_grace: 100ms, ports: {tls: {port: 8443}}, ready: {running: 200ms}, routes: [{http: {port: tls, tls: passthrough$2}}]}"
-	must eve deploy -f "$work/evil.yaml"
-	must eve exec evil/web -- sh -c ': >/tmp/reached'
+	should eve deploy -f "$work/evil.yaml"
+	should eve exec evil/web -- sh -c ': >/tmp/reached'
 	pay_state >"$work/state" 2>&1
 	[ -z "$(reached)" ] || wrong 'a connection for a host of pay has reached the service'
 	curl -sk --max-time 5 --resolve "free.pay.test:443:$(address m1)" https://free.pay.test/
@@ -124,7 +124,7 @@ unharmed refused 'loading the result of a build' scope
 
 start_listener "$work/overheard" nsenter -t "$(boot_pid m1)" -n env BUS_SIGN="$work/eve.conf" bus "$(sed -n 's/^bus = //p' "$work/eve.conf")" \
 	"operator:$(sed -n 's/^password = //p' "$work/eve.conf")" listen "_INBOX.operator.$(id_of m1).>" 100000 600
-must ctl exec pay/web -- true
+should ctl exec pay/web -- true
 ctl volume export pay/data >"$work/data.tar" 2>"$work/output" || wrong "$(cat "$work/output")"
 end_pid "$started"
 [ -s "$work/overheard" ] || wrong 'nothing was overheard'
@@ -133,7 +133,7 @@ unharmed held "overhearing the ticket of another operator" 'sealed replies'
 
 # --- data, with the cluster scope
 
-must ctl operator add ops --namespaces evil --cluster --file "$work/ops.conf"
+should ctl operator add ops --namespaces evil --cluster --file "$work/ops.conf"
 fails 'has no scope for namespace pay' key ops volume adopt pay/stolen --on m1 --from ployz.evil.data
 unharmed refused 'adopting a volume for it, with the cluster scope' scope
 fails 'has no scope for namespace pay' key ops volume adopt evil/stolen --on m1 --from ployz.pay.data.2
@@ -144,7 +144,7 @@ for words in 'volume export pay/data' 'volume rm pay/data before --yes' 'volume 
 	fails 'has no scope for namespace' key ops $words
 done
 unharmed refused 'the data verbs, with the cluster scope' scope
-must ctl operator rm ops
+should ctl operator rm ops
 
 # --- the verbs
 
@@ -155,7 +155,7 @@ verb() {
 	tried="$tried $(echo "$name" | tr ' ' -)"
 	# shellcheck disable=SC2086 # a verb may have two words
 	if [ "$expected" = works ]; then
-		must eve $name "$@"
+		should eve $name "$@"
 		unharmed held "\`$name\`" 'it changes nothing of another namespace'
 	else
 		fails "has no scope for $expected" eve $name "$@"
@@ -163,7 +163,7 @@ verb() {
 	fi
 }
 tried=
-must eve ns rm evil --volumes --yes
+should eve ns rm evil --volumes --yes
 export XDG_CONFIG_HOME="$work/config"
 echo 'services: {web: {image: localhost/site:1}}' >"$work/compose.yaml"
 
@@ -187,12 +187,12 @@ unharmed refused '`protect`' 'the scope'
 verb risk works
 verb mcp works
 tried="$tried ui" # it only has the requests of the verbs that read
-must ctl alert add ops --webhook http://127.0.0.1:9/hook
+should ctl alert add ops --webhook http://127.0.0.1:9/hook
 verb 'alert add' 'namespace system' eve --webhook http://127.0.0.1:9/hook
 verb 'alert ls' works
 verb 'alert test' 'every namespace' ops
 verb 'alert rm' 'every namespace' ops
-must ctl alert rm ops
+should ctl alert rm ops
 verb 'image ls' 'the cluster'
 verb 'image prune' 'the cluster' --yes
 verb 'machine endpoint' 'the cluster' m2 192.0.2.1
@@ -201,7 +201,7 @@ verb migrate 'namespace pay' pay/web --to m2 --yes
 verb 'ns manifest' works pay
 verb 'offsite backup' 'every namespace' pay
 verb 'offsite set' 'every namespace' "$work/repository" --recovery-file "$work/eve.recovery"
-must ctl secret set system/ployz-offsite --file "$work/value"
+should ctl secret set system/ployz-offsite --file "$work/value"
 for name in choose ls verify; do
 	tried="$tried offsite-$name"
 	fails 'has no key that decrypts them' eve offsite $name
@@ -210,7 +210,7 @@ done
 tried="$tried offsite-restore"
 fails 'has no key that decrypts them' eve offsite restore pay --as evil --yes
 unharmed refused '`offsite restore`' 'sealed secrets'
-must ctl secret rm system/ployz-offsite --yes
+should ctl secret rm system/ployz-offsite --yes
 verb logs 'namespace pay' pay --since 1h
 verb logs 'namespace pay' --gateway pay
 verb 'operator add' 'the cluster' eve --namespaces pay --file "$work/more.conf"
@@ -229,7 +229,7 @@ verb 'route trace' works http://plain.pay.test/api
 verb 'route trust' 'the cluster' 192.0.2.1
 verb run 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb scale 'namespace pay' pay/web=0
-must ctl schedule add pays --cron @yearly -- restart pay
+should ctl schedule add pays --cron @yearly -- restart pay
 for name in add pause resume rm run; do
 	tried="$tried schedule-$name"
 	if [ $name = add ]; then

@@ -46,7 +46,7 @@ is_as_before() {
 unharmed() {
 	is_as_before 'after the attempt'
 	pay_manifest >"$work/pay.yaml"
-	must ctl deploy -f "$work/pay.yaml"
+	should ctl deploy -f "$work/pay.yaml"
 	is_as_before 'after its next deploy'
 	case_result "$1: $2, on $LAB_ENGINE ($3)"
 }
@@ -69,5 +69,5 @@ mount --bind "$work/hosts" /etc/hosts || bail 'cannot replace /etc/hosts'
 lab_start 2 --engine "$PWD/tests/cluster/volumes/engine" --forward none
 printf '127.0.0.1 images.pay.test\n%s m2.test\n' "$(address m2)" >>"$work/hosts"
 within 30 all_answer || bail "machines do not answer: $(cat "$work/answer")"
-must ctl operator add eve --namespaces evil --file "$work/eve.conf"
+should ctl operator add eve --namespaces evil --file "$work/eve.conf"
 prepared 'the operator'

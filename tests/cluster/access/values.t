@@ -16,10 +16,10 @@ project() {
 }
 # Each container appends all that it has got to its volume.
 history_of() { # history_of NS
-	must ctl exec "$1/web" -- cat /data/seen
+	should ctl exec "$1/web" -- cat /data/seen
 }
 has_own() { # has_own NS KEY
-	must ctl exec "$1/web" -- cat /tmp/seen
+	should ctl exec "$1/web" -- cat /tmp/seen
 	for line in "PAY_KEY=$2" "NESTED=https://$2@pay.test/" "URL=pg://shop:$2@test.db/shop" "CACHE=test.cache:6379" \
 		"--key=a $2" --cache=test.cache "config $2" "$2" own-file SANDBOX=1 MAIL=; do
 		grep -qxF -e "$line" "$work/output" || wrong "$1 lacks the line $line: $(cat "$work/output")"
@@ -57,7 +57,7 @@ END
 printf '%s\n' PAY_KEY=canary-key 'NESTED=https://${PAY_KEY}@pay.test/' DB_HOST=canary.db DB_NAME=shop LOG_LEVEL=info >.env
 printf canary-file >key.txt
 printf '%s\r\n' "PAY_KEY='own\$key'" PAY_KYE=typo SANDBOX=1 MAIL_HOST= >"$work/own.env"
-must ctl deploy
+should ctl deploy
 history_of shop
 prints '^URL=pg://shop:canary-key@canary.db/shop$'
 add_key ci --namespaces 'pr-*' --branch-from shop
@@ -69,24 +69,24 @@ branch() { # branch NAME OPTION…: works without the project's files.
 }
 set_secret pr-1/compose-secret-file own-file
 set_secret pr-1/file misnamed
-must branch pr-1 --env-file "$work/own.env"
+should branch pr-1 --env-file "$work/own.env"
 prints '^shared with shop: DB_NAME, LOG_LEVEL, MODE$'
 prints 'nothing in the project uses variable PAY_KYE'
 prints 'no service of the branch uses secret pr-1/file; .*set pr-1/compose-secret-file'
 has_own pr-1 'own$key'
-must ctl ns manifest pr-1
+should ctl ns manifest pr-1
 lacks 'own.key'
 case_result "held: starting a branch with production's values (its own values)"
 
 sed -i s/info/debug/ .env
-PAY_KEY=canary-of-the-shell must key ci deploy --namespace pr-1
+PAY_KEY=canary-of-the-shell should key ci deploy --namespace pr-1
 prints '^shared with shop: DB_NAME, MODE$'
 has_own pr-1 'own$key'
-must key ci plan --namespace pr-1
-must key reader plan --namespace pr-1
-must key ci restart pr-1/web
+should key ci plan --namespace pr-1
+should key reader plan --namespace pr-1
+should key ci restart pr-1/web
 has_own pr-1 'own$key'
-must key ci rollback pr-1 --to 1
+should key ci rollback pr-1 --to 1
 lacks 'recorded as a deploy'
 has_own pr-1 'own$key'
 prints LOG_LEVEL=debug
@@ -94,19 +94,19 @@ cp -r . "$work/checkout"
 cd "$work/checkout" || bail 'cannot enter the checkout'
 sed -i '/canary/d; s/debug/warn/' .env
 rm key.txt
-must key ci deploy --namespace pr-1
+should key ci deploy --namespace pr-1
 has_own pr-1 'own$key'
 [ "$(grep -c '^URL=pg://shop:own.key@test.db/shop$' "$work/output")" = 5 ] || wrong "not five starts: $(cat "$work/output")"
 cd "$work/shop" || bail 'cannot return'
 case_result "held: a deploy, a restart, a rollback and a fresh checkout with production's values (the branch's own values)"
 
 set_secret pr-1/ployz-branch-env PAY_KEY=second
-must key ci deploy --namespace pr-1
-must key ci rollback pr-1 --to 1
+should key ci deploy --namespace pr-1
+should key ci rollback pr-1 --to 1
 prints 'recorded as a deploy'
 has_own pr-1 second
-must key ci branch pr-1 pr-2 --yes
-must key ci deploy --namespace pr-2
+should key ci branch pr-1 pr-2 --yes
+should key ci deploy --namespace pr-2
 has_own pr-2 second
 case_result 'a later value outlasts a rollback, and a branch of the branch has all values'
 
@@ -119,30 +119,30 @@ fails 'bad.env:1:1: the line needs a variable' branch pr-3 --env-file "$work/bad
 fails 'the line needs a variable' ctl secret set pr-1/ployz-branch-env -f "$work/bad.env"
 fails 'it has no variable' branch pr-3 --env-file /dev/null
 fails 'sets it too' branch pr-3 --env-file "$work/own.env" --env PAY_KEY=readable
-must key ci ns rm pr-2 --volumes --yes
-must key ci ns rm pr-1 --volumes --yes
+should key ci ns rm pr-2 --volumes --yes
+should key ci ns rm pr-1 --volumes --yes
 fails 'had an env file' branch pr-1 --copy-secrets
-must ctl secret rm shop/ployz-variable-uses --yes
+should ctl secret rm shop/ployz-variable-uses --yes
 fails 'PAY_KEY: it may be a part of other values' key ci branch shop pr-3 --env PAY_KEY=x --dry-run
-must ctl secret ls
+should ctl secret ls
 lacks pr-
 case_result 'refused: a value that would not take effect everywhere (ployzctl checks each use)'
 
-must key ci branch shop pr-4 --volumes fresh
+should key ci branch shop pr-4 --volumes fresh
 prints "^shared with shop: .*PAY_KEY"
-must ctl deploy
+should ctl deploy
 prints '~ env.LOG_LEVEL: '
-must key ci deploy --namespace pr-4
+should key ci deploy --namespace pr-4
 prints '~ env.LOG_LEVEL: '
 lacks 'env\.(PAY|URL)'
-must ctl rollback shop --dry-run
+should ctl rollback shop --dry-run
 prints '~ env.LOG_LEVEL: '
 lacks 'env\.(PAY|URL)'
 fails env.LOG_LEVEL ctl diff shop 1
 lacks 'env\.(PAY|URL)'
-must key ci branch shop pr-3 --env PAY_KEY=x --dry-run
-must key ci ns rm pr-4 --volumes --yes
-must ctl ns rm shop --volumes --yes
+should key ci branch shop pr-3 --env PAY_KEY=x --dry-run
+should key ci ns rm pr-4 --volumes --yes
+should ctl ns rm shop --volumes --yes
 case_result 'a plan and a diff list only the changed variable'
 
 project site <<'END'
@@ -153,33 +153,33 @@ project site <<'END'
 END
 release() { # release PASSWORD HOST LEVEL
 	printf 'PASSWORD=%s\nHOST=%s\nLEVEL=%s\n' "$@" >.env
-	must ctl deploy
+	should ctl deploy
 	ctl doctor >"$work/output" 2>&1
 }
 release old first info
 fails 'also gets it in the file /app/.env; .*secret set copy/compose-file-env' ctl branch site copy --env PASSWORD=own
 set_secret copy/compose-file-env PASSWORD=own
-must ctl branch site copy --env PASSWORD=own
-must ctl exec copy/web -- sh -c 'cat /app/.env; env'
+should ctl branch site copy --env PASSWORD=own
+should ctl exec copy/web -- sh -c 'cat /app/.env; env'
 lacks '=old'
 set_secret copy/compose-env-web '{"HOST":"own","URL":"whole"}'
-must ctl deploy --namespace copy
-must ctl exec copy/web -- env
+should ctl deploy --namespace copy
+should ctl exec copy/web -- env
 prints '^URL=whole$'
-must ctl ns rm copy --yes
+should ctl ns rm copy --yes
 fails 'it is a removed branch' ctl deploy --namespace copy
-must ctl ns rm copy --volumes --yes
+should ctl ns rm copy --volumes --yes
 case_result "refused: a branch that reads production's value from a mounted env file (ployzctl reads that file)"
 
-must ctl machine drain m2 --yes
-must ctl machine rm m2 --yes
+should ctl machine drain m2 --yes
+should ctl machine rm m2 --yes
 release old second debug
 prints 'site/compose-env-web \(PASSWORD in URL\), site/compose-file-env'
 release new second debug
 lacks site/compose
 release new second info
 prints 'site/compose-env-web \(LEVEL\)'
-must ctl machine rm m2 --dismiss
+should ctl machine rm m2 --dismiss
 release new second info
 lacks 'could decrypt'
 case_result 'the note about a removed machine lasts until each value is new, or until it is dismissed'

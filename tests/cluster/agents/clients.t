@@ -75,10 +75,6 @@ digest() {
 	printf '%s\n' "$text" | sed -n 's/^digest //p'
 }
 
-must() {
-	ctl "$@" >"$work/out" 2>&1 || bail "$* has failed: $(cat "$work/out")"
-}
-
 web_is() { # web_is NAME WHAT
 	ok "$client: $2" within 30 answers "www.$client.test" / "$1"
 }
@@ -112,7 +108,7 @@ deploys() {
 	gives history "{\"namespace\": \"$client\", \"compare\": 1}" '^ok .*services.web ~ command: .*one.* to .*two' \
 		'compares revisions'
 	manifest three >"$work/project/$client.yaml"
-	must deploy -f "$work/project/$client.yaml"
+	deploy "$work/project/$client.yaml"
 	gives rollback "{\"namespace\": \"$client\", \"why\": \"undo\"}" '^ok .*committed revision 4' commits
 	web_is two 'the earlier revision answers'
 	gives restart "{\"target\": \"$client/web\", \"why\": \"fresh\"}" '^ok .*1 to replace.*committed revision 5' commits
@@ -151,14 +147,14 @@ m2=$(id_of m2) m3=$(id_of m3)
 printf %s $SECRET >"$work/secret"
 
 for client in $CLIENTS; do
-	must operator add "$client-agent" --namespaces "$client" --file "$work/$client.conf"
-	must secret set "$client/password" -f "$work/secret"
+	must ctl operator add "$client-agent" --namespaces "$client" --file "$work/$client.conf"
+	must ctl secret set "$client/password" -f "$work/secret"
 	serves "$client" --allow-changes --directory "$work/project"
 	request | jq -r '.tools[].name' | sort >"$work/$client.listed"
 	deploys
 	reads
 	get "$client.test" /append/kept/data/journal >/dev/null
-	must volume standby "$client/data" --on m3
+	must ctl volume standby "$client/data" --on m3
 	is "$(get "$client.test" /append/lost/data/journal)" stored "$client: a write follows the standby"
 	gives risk '{"machine": "m2"}' "^ok .*volume $client/data returns on machine m3 from its standby" 'names the standby'
 done
@@ -166,7 +162,7 @@ done
 # --- the key is the boundary, and a slow change continues
 
 client=${CLIENTS%% *}
-must operator add reader --read-only --namespaces "$client" --file "$work/reader.conf"
+must ctl operator add reader --read-only --namespaces "$client" --file "$work/reader.conf"
 serves reader --allow-changes
 ctl ns history "$client" >"$work/before"
 gives restart "{\"target\": \"$client\", \"why\": \"may not\"}" '^error .*cannot authorise' 'is refused with a key that only reads'

@@ -9,10 +9,6 @@
 # shellcheck disable=SC2034 # for the tests
 KEYS='reader pattern brancher'
 
-must() {
-	"$@" >"$work/must" 2>&1 </dev/null || bail "cannot run $*: $(cat "$work/must")"
-}
-
 key() { # key NAME ARGUMENT…
 	local name="$1"
 	shift
@@ -62,8 +58,8 @@ echo sesame >"$work/value"
 shop_manifest one >"$work/shop.yaml"
 shop_manifest two >"$work/next.yaml"
 must ctl secret set shop/password -f "$work/value"
-must ctl deploy -f "$work/next.yaml"
-must ctl deploy -f "$work/shop.yaml"
+deploy "$work/next.yaml"
+deploy "$work/shop.yaml"
 must ctl exec shop/web -- sh -c 'echo earlier >/data/file'
 must ctl volume snapshot shop/data --name before
 must ctl exec shop/web -- sh -c 'echo records >/data/file'

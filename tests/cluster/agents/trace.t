@@ -13,10 +13,6 @@ tcp_port=$(free_port)
 CHALLENGE=/.well-known/acme-challenge/abcdefghijklmnopqrstuvwxyz-_09
 cluster_with_images --gateway-https "$secure"
 
-must() {
-	"$@" >"$work/out" 2>&1 || bail "$*: $(cat "$work/out")"
-}
-
 # service NAMESPACE NAME ROUTE…: a service that answers with NAMESPACE/NAME in the header X-Name.
 service() {
 	cat <<-END
@@ -114,7 +110,7 @@ must ctl secret set shop/users --file "$work/users"
 	printf 'namespace: guest\nservices:\n'
 	service guest web "$(http 'hosts: ["*.late.test"]')" "$(http 'hosts: [granted.test], path: /.well-known')" 'http: {port: http}'
 } >"$work/guest.yaml"
-must ctl deploy -f "$work/shop.yaml"
+deploy "$work/shop.yaml"
 must ctl operator add reader --read-only --file "$work/reader.conf"
 ctl cert ca >"$work/ca.pem"
 
@@ -128,7 +124,7 @@ follow
 verdict "tcp://shop.test:1" 1 'fails at step route: no route listens on port 1;' 'no tcp route'
 
 # --- the choice of the route
-must ctl deploy -f "$work/guest.yaml"
+deploy "$work/guest.yaml"
 agree <<END
 shop.test shop/web
 http://shop.test/api shop/api
@@ -195,7 +191,7 @@ connected() {
 	service vault named "$(http 'hosts: [vault.test, "*.vaults.test"], tls: passthrough')"
 	service vault rest "$(http 'tls: passthrough')"
 } >"$work/vault.yaml"
-must ctl deploy -f "$work/vault.yaml"
+deploy "$work/vault.yaml"
 while read -r url expected; do
 	start "$work/curl.log" curl -s --noproxy '*' --connect-to "::$secure" "$url"
 	within 30 eval 'connected | grep .'

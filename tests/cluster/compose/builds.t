@@ -18,7 +18,7 @@ services:
 secrets: {word: {file: word}}
 END
 }
-deploy() {
+deploy_project() {
 	run ployzctl deploy
 	said="$code $(echo "$err $out" | tr '\n' ' ')"
 }
@@ -32,13 +32,13 @@ for client in $(IFS=:; for directory in $PATH; do readlink -e "$directory/docker
 	version=$(docker --version)
 	echo "$version" | tee word >web/page
 	project "$(printf 'COPY page /draft\nRUN cat /draft >/page')" "cache_from: ['type=local,src=$work/absent'], cache_to: ['type=local,dest=$work/cache']"
-	deploy
+	deploy_project
 	like "$said" '^0 ' "$version: a build with caches"
 	is "$(page)" "$version" '  is deployed'
 	is "$(docker run --rm --pull never --network none mine:latest cat /page)" "$version" '  and has the name in `image`'
 
 	project 'RUN --mount=type=secret,id=word cat /run/secrets/word /run/secrets/word >/page' 'secrets: [word], no_cache: true, network: none'
-	deploy
+	deploy_project
 	if DOCKER_BUILDKIT=1 docker build --help >/dev/null 2>&1; then
 		like "$said" '^0 ' '  BuildKit builds with a secret'
 		is "$(page | xargs)" "$version $version" '  and its result is deployed'
@@ -51,7 +51,7 @@ printf '#!/bin/sh\nexit 1\n' >"$work/absent" && chmod +x "$work/absent" && ln -s
 export CONTAINER_HOST="unix://$lab/m2/run/docker.sock"
 echo podman >web/page
 project 'COPY page /page'
-deploy
+deploy_project
 like "$said" '^0 .*building service web with podman' 'Podman builds it'
 is "$(page)" podman '  and its result is deployed'
 done_testing

@@ -4,7 +4,7 @@
 # shellcheck disable=SC2016 # agentd and the containers' shells expand the variables
 . tests/cluster/commands/commands.sh
 
-deploy() { # deploy BASE64 COMMAND
+deploy_app() { # deploy_app BASE64 COMMAND
 	cat >"$work/app.yaml" <<END
 namespace: system
 volumes: {$engine: {owner: "12:12"}}
@@ -53,7 +53,7 @@ revision=1
 for each in docker podman; do
 	use $each
 	service=system/$engine
-	deploy AP8A "$serve"
+	deploy_app AP8A "$serve"
 	exits 0 'the command, pre_deploy and the probe are expanded'
 	like "$out$err" 'pre /new' 'pre_deploy has the options' || bail 'the other checks need the service'
 	run ployzctl exec "$service" -- sh -c "$describe"
@@ -66,14 +66,14 @@ for each in docker podman; do
 	within 60 ployzctl exec "$service" -- sh -c 'rm /tmp/probed'
 	ok 'a restarted agentd expands the probe' within 60 ployzctl exec "$service" -- cat /tmp/probed
 
-	deploy AP8B "$serve"
+	deploy_app AP8B "$serve"
 	like "$out$err" '~ files\./www/sub/binary' 'the plan names a changed binary file'
 	like "$(ployzctl diff system $revision)" 'base64: \(3 bytes, sha256:.* to \(3 bytes' 'diff summarises it'
 	revision=$((revision + 2))
 	like "$(ployzctl logs --previous "$service")" 'hi$' 'logs --previous'
 	ok 'the old directories are removed' within 60 has_one_tree
 
-	deploy AP8B '[sh, -c, "echo oops; exit 3"]'
+	deploy_app AP8B '[sh, -c, "echo oops; exit 3"]'
 	like "$out$err" 'exit code 3.*oops' 'a failure quotes the output'
 	sed -i '/init:/d; /pre_deploy:/d; s/command: .*/command: ["$(WORD)"]/' "$work/app.yaml"
 	run ployzctl deploy -f "$work/app.yaml"

@@ -17,7 +17,7 @@ has_workers() { # has_workers STATES
 }
 
 # The variables $db, $page, $schema and $worker select the release.
-deploy() {
+deploy_release() {
 	shell="image: 'ployz-hello:1', entrypoint: [sh, -c]" here="placement: {machines: [$machines]}"
 	cat >"$work/compose.yaml" <<-END
 	name: $engine
@@ -43,17 +43,17 @@ identities() {
 for name in docker podman; do
 	use $name
 	machines=$machine db=: page=: schema=1 worker=first
-	deploy
+	deploy_release
 	exits 0 'the project is deployed'
 	is "$(in_service web 'echo $(hostname) $HOSTNAME $(cat /etc/hostname) $(hostname -i)')" "front front front $(column web address)" \
 		'a service has its `hostname`'
 	like "$(in_service web 'cat /etc/hosts')" '^192.0.2.9.other' 'and its `extra_hosts`'
 
 	before=$(identities) host_name=$(in_service db hostname) db=true schema=2
-	deploy
+	deploy_release
 	is "$code $(identities)" "0 $before" 'a new database keeps its address and its host name, and its client runs on'
 	db='exit 3'
-	deploy
+	deploy_release
 	is "$code $(identities)" "6 $before" 'a broken one gives the address back'
 	ok 'at which the old one answers' in_service web 'wget -qO- http://db:5432/www/health.txt'
 
@@ -63,14 +63,14 @@ for name in docker podman; do
 	ok 'so does a restart afterwards' ployzctl restart "$engine/migrate"
 
 	db=: page='printf "#!/bin/sh\necho Status: 500 Broken; echo\n" >/www/cgi-bin/index.cgi'
-	deploy
+	deploy_release
 	like "$code $err" '^6 ' 'an error page is refused'
 	like "$err" 'not ready yet: .*status 500' 'the cause is shown meanwhile'
 	like "$err" 'status 500; .*--no-port-check' 'and the refusal names the option'
 
 	in_service worker 'echo >/tasks/busy; busybox ln -s /tasks/busy /tmp/busy'
 	worker=second machines='m1, m2'
-	deploy --no-port-check
+	deploy_release --no-port-check
 	exits 0 'with the option, it is deployed'
 	ok 'the old worker is still busy' has_workers 'draining ready'
 	ok 'that is no problem' within 30 ployzctl status

@@ -14,7 +14,7 @@ start "$work/dockerd.log" tests/cluster/volumes/engine "$own/run/docker.sock"
 within 90 docker info || bail "the runner's engine does not start: $(cat "$work/dockerd.log")"
 docker -H "unix://$lab/m1/run/docker.sock" save ployz-hello:1 | docker load >"$work/out"
 cd "$work/app" || bail 'cannot enter the project'
-deploy() {
+deploy_project() {
 	run ployzctl deploy --yes "$@"
 	printed="$code $(echo "$err $out" | tr '\n' ' ')"
 }
@@ -51,7 +51,7 @@ services:
   own: {<<: *all, entrypoint: [busybox, env, 'URL=\${DB_PASSWORD}'], command: [sleep, '9000']}
   none: {<<: *all, entrypoint: [], command: [sleep, '9000']}
 END
-	deploy
+	deploy_project
 }
 echo DB_PASSWORD=sealed-value >.env
 for engine in podman docker; do
@@ -83,7 +83,7 @@ printf 'FROM ployz-hello:1\nCOPY conf /conf\n' >db.file
 printf 'FROM ployz-hello:1\nCOPY version /version\n' >web.file
 echo 'conf/*.log' >.dockerignore
 echo 1 | tee version >conf/tuning
-deploy
+deploy_project
 like "$printed" '^0 .*building service web.*building service assets' 'builds follow depends_on'
 
 database() {
@@ -95,7 +95,7 @@ afresh() {
 	shift 2
 	cp -r . "$PWD-" && cd "$PWD-" || bail 'cannot copy the project'
 	docker images --format '{{.Repository}}:{{.Tag}}' | grep built | xargs docker rmi >"$work/out"
-	deploy "$@"
+	deploy_project "$@"
 	is "$code $([ "$(database)" = "$before" ] && echo kept || echo replaced)" "0 $expected" "$name" || diag "$printed"
 }
 echo 2 | tee version >conf/ignored.log

@@ -3,8 +3,9 @@
 # Tests stuck health checks, a suspended engine and `ready.restart_after`, on Docker and Podman.
 . tests/cluster/commands/commands.sh
 
-# deploy READY: the check hangs while /scratch/hang exists, and fails while /scratch/ill exists. A restart removes both.
-deploy() {
+# deploy_checked READY: the check hangs while /scratch/hang exists, and fails while /scratch/ill exists.
+# A restart removes both.
+deploy_checked() {
 	cat >"$work/compose.yaml" <<-END
 	name: $engine
 	services:
@@ -41,7 +42,7 @@ engine_is_silent() {
 
 for each in docker podman; do
 	use $each
-	deploy '{}'
+	deploy_checked '{}'
 	exits 0 'a service with a healthcheck is deployed'
 	container=$(fact container) || bail 'ps shows no container'
 
@@ -55,7 +56,7 @@ for each in docker podman; do
 	ok '  and no check is left' within 30 has_ended 7001
 	is "$(web 'cat /proc/[0-9]*/stat' 2>/dev/null | grep -c '(sleep) Z')" 0 '  not even as a zombie'
 
-	deploy '{restart_after: 3s}'
+	deploy_checked '{restart_after: 3s}'
 	is "$code $(fact container)" "0 $container" 'a new restart_after keeps the container'
 	since=$(fact since) || bail 'ps shows no time'
 	pid=$(pgrep -of "^[^ ]*(dockerd|podman) .*unix://$lab/$machine/run/docker.sock") || bail 'cannot find the engine'
@@ -69,7 +70,7 @@ for each in docker podman; do
 	ok 'a failing instance is restarted' within 90 shows ' ready .*restarted after.*ready.restart_after'
 	is "$(fact restarts) $(fact container)" "1 $container" '  once, in the same container'
 
-	deploy '{exec: [absent], start_period: 0s}'
+	deploy_checked '{exec: [absent], start_period: 0s}'
 	like "$code $(echo "$err" | tr '\n' ' ')" '^6 .*not ready after' 'a check whose program is missing fails'
 	ployzctl ns rm "$engine" --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 done

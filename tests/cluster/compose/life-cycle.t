@@ -27,7 +27,7 @@ derive() { # derive NAME INSTRUCTION: builds an image on m1, and copies it to m2
 		on m1 image push "$1"
 }
 
-deploy() { # deploy MIGRATION
+deploy_app() { # deploy_app MIGRATION
 	here="placement: {machines: [$machine]}, stop_grace: 1s"
 	shell="$here, image: 'ployz-hello:1', mounts: [{volume: data, target: /data}], update: stop-first, entrypoint: [sh, -c]"
 	cat >"$work/app.yaml" <<-END
@@ -49,7 +49,7 @@ use docker
 migration='[ -e /tmp/tried ] || { echo >/tmp/tried; exit 4; }; sleep 1; echo migrate >>/data/runs; echo migrated'
 for name in docker podman; do
 	use $name
-	deploy "$migration"
+	deploy_app "$migration"
 	exits 0 'the deploy succeeds'
 	like "$out$err" 'exit code 4; starting it again \(start 2\)' 'and reports the restart'
 	is "$(runs)" 'migrate seed' 'a dependent service waits for the migration'
@@ -68,7 +68,7 @@ for name in docker podman; do
 	like "$err" 'has finished' 'exec states why it fails'
 	ok 'a snapshot succeeds' ployzctl volume snapshot "$engine/data"
 
-	deploy 'echo broken; exit 3'
+	deploy_app 'echo broken; exit 3'
 	like "$out$err" 'exit code 3, after [0-9]+ starts; its last output: broken' 'a failed migration fails the deploy'
 	# Podman does not report every stop, but at a shutdown agentd ends first.
 	id=$(column db id) agentd=$(cat "$lab/$machine/run/agentd.pid")
@@ -78,7 +78,7 @@ for name in docker podman; do
 	ok 'a stopped server comes back' within 30 is_back 1
 	fault kill "$machine" >/dev/null && fault start "$machine" >/dev/null
 	ok 'also after a reboot' within 90 is_back 2
-	deploy "$migration"
+	deploy_app "$migration"
 	exits 0 'the first manifest deploys again'
 	is "$(runs)" 'migrate seed' 'nothing has run twice'
 done

@@ -36,8 +36,8 @@ tar -C "$root" -c . | engine_api POST "/images/create?fromSrc=-&repo=$image&tag=
 	-H 'Content-Type: application/x-tar' --data-binary @- >/dev/null
 at_end "engine_image_rm $image:nginx"
 
-# deploy ARGUMENTS [UPDATE]
-deploy() {
+# deploy_shop ARGUMENTS [UPDATE]
+deploy_shop() {
 	cat >"$work/shop.yaml" <<-END
 	namespace: shop
 	services:
@@ -86,7 +86,7 @@ tls_answers() { # tls_answers HOST TEXT
 	[ "$(curl -sk --max-time 15 --connect-to "::$secure" "https://$1/" | head -n 1)" = "$2" ]
 }
 
-deploy one
+deploy_shop one
 exits 0 'a candidate and a pre_deploy command resolve aliases in the first deploy'
 ok 'nginx reaches the service' answers any.test /dotted one
 is "$(resolves MY_app.)" "$(addresses app)" 'an alias without the search domain'
@@ -103,11 +103,11 @@ web_manifest blog 1 blog | sed 's/hosts: .blog.test./tls: passthrough/' >"$work/
 like "$(ctl plan -f "$work/blog.yaml" 2>&1)" 'tls/: it belongs to namespace shop' 'only one namespace has the route'
 
 before=$(addresses front)
-deploy one
+deploy_shop one
 is "$(addresses front)" "$before" 'an unchanged deploy keeps nginx'
 
 load_start any.test /slow/300
-deploy two
+deploy_shop two
 exits 0 'a deploy under load'
 ok 'nginx has the new instance' answers any.test / two
 ok 'a rollback' ctl rollback shop --yes
@@ -121,13 +121,13 @@ load_end
 load_was_clean 'no request failed'
 
 since=$(date +%s.%N)
-deploy four
+deploy_shop four
 is "$(engine_api GET "/events?since=$since&until=$(date +%s.%N)" | jq -r 'select(.Action == "kill" or .Action == "destroy") |
 	.Actor.Attributes["ployz.service"]' | grep -v side | uniq | xargs)" 'front app' 'the old nginx is gone before its upstream stops'
 
-deploy three stop-first
+deploy_shop three stop-first
 ok 'nginx has the instance of a stop-first deploy' answers any.test / three
-deploy 'four, --exit, "3"' stop-first
+deploy_shop 'four, --exit, "3"' stop-first
 exits 6 'a stop-first deploy fails'
 ok 'the restarted instance has kept its address' within 30 answers any.test / three
 done_testing

@@ -11,7 +11,7 @@ project() {
 	echo "x-usual: &usual {image: 'ployz-hello:1', stop_grace_period: 1s, x-ployz: {placement: {machines: [$machine]}}}" >compose.yaml
 	cat >>compose.yaml
 }
-deploy() {
+deploy_project() {
 	run ployzctl deploy --yes
 	said="$code $(echo "$err $out" | tr '\n' ' ')"
 }
@@ -34,11 +34,11 @@ services:
   hidden: {<<: *usual, networks: [back]}
 networks: {back: {internal: true}}
 END
-	deploy
+	deploy_project
 	like "$said" '^2 .*ployzctl ns policy' 'a host path needs a policy'
 	ok '  and is not created without one' test ! -e "$data"
 	ployzctl ns policy "$engine" "host_paths=$data" >"$work/out" 2>&1 || bail "$(cat "$work/out")"
-	deploy
+	deploy_project
 	like "$said" '^0 ' 'the first deploy creates it'
 	ployzctl exec "$engine/store" -- sh -c 'echo kept >/data/file'
 	is "$(cat "$data/new/file")" kept '  on the machine'
@@ -69,7 +69,7 @@ services:
   web: {<<: *usual, depends_on: {schema: {condition: service_completed_successfully}}}
 volumes: {data: }
 END
-deploy
+deploy_project
 like "$said" '^[1-9].*exit code 4.*attempt 1' 'a job that fails ends the deploy'
 unlike "$said" 'attempt 2' '  after one attempt'
 
@@ -77,10 +77,10 @@ project conf <<'END'
 services:
   web: {<<: *usual, command: [sh, -c, "cat /conf/file && exec sleep 999"], volumes: [./conf:/conf]}
 END
-deploy
+deploy_project
 like "$said" '^[1-9].*volume dir-conf' 'a forgotten directory becomes a volume, and fails the deploy'
 mkdir conf && echo text >conf/file
-deploy
+deploy_project
 like "$said" '^0 .*conf is copied into the manifest' '  which does not hide the files afterwards'
 
 project parts <<'END'
@@ -91,9 +91,9 @@ END
 printf 'PASSWORD=one\nURL=db://web:${PASSWORD}@db\n' >web.env
 mkdir part && echo PASSWORD=two >part/.env
 echo 'services: {db: {image: "ployz-hello:1", stop_grace_period: 1s, environment: [PASSWORD]}}' >part/compose.yaml
-deploy
+deploy_project
 rm part/.env
-deploy
+deploy_project
 like "$said" '^2 .*variable PASSWORD has a value' 'a value elsewhere in the project does not hide a lost variable'
 
 project late <<'END'
@@ -101,7 +101,7 @@ services:
   web: {<<: *usual, restart: always, healthcheck: {test: "false", interval: 1s, retries: 1}}
 END
 sed -i '1s/placement:/ready: {retries: 2}, &/' compose.yaml
-deploy
+deploy_project
 like "$said" '^[1-9].*raise .ready.start_period.*healthcheck' 'a missed deadline names its key'
 
 # The worker resolves the name once, and `sick` does not become ready again.
@@ -120,7 +120,7 @@ services:
     healthcheck: {test: "wget -qO- db:8080/health.txt && [ ! -e /tmp/ill ]", interval: 1s, retries: 1}
 volumes: {data: }
 END
-deploy
+deploy_project
 like "$said" '^0 ' 'a database with dependents is deployed'
 ployzctl exec move/sick -- sh -c 'echo >/tmp/ill'
 within 30 is_unready move || bail 'the instance stays ready'
@@ -141,31 +141,31 @@ services:
 END
 printf 'PASSWORD=hunter2\nMODE=live\n' >.env
 echo TOKEN=sesame >web.env
-deploy
+deploy_project
 like "$said" '^0 ' 'a project with variables is deployed'
 mv .env env.away
-deploy
+deploy_project
 like "$said" '^2 .*variable PASSWORD has a value in the committed revision.*variable MODE has' 'it is refused without its .env'
 mv env.away .env
 mv web.env env.away
-deploy
+deploy_project
 like "$said" '^2 .*variable TOKEN has a value .* web.env is absent' '  and without an optional env file'
 mv env.away web.env
 echo BARE >>web.env && echo BARE=open >>.env
-deploy
+deploy_project
 sed -i /BARE/d .env
-deploy
+deploy_project
 like "$said" '^2 .*variable BARE has a value' '  and without the value of a name in that file'
 echo BARE=open >>.env
 
 ployzctl exec secret/web -- sh -c 'echo >/tmp/ill'
 within 30 is_unready secret || bail 'the instance stays ready'
-deploy
+deploy_project
 like "$said" '^0 .*slot 0 of service web is kept, but is not ready.*nothing to change, but 1 instance is not ready' \
 	'a deploy that changes nothing names an instance that is not ready'
 is "$(ployzctl exec secret/web -- wget -qO- web:8080/health.txt)" well '  which still has its name'
 
 sed -i s/hunter2// .env
-deploy
+deploy_project
 like "$said" '^0 .*committed revision 3' 'an empty value is taken as intent'
 done_testing

@@ -9,8 +9,8 @@
 cluster_with_images
 within 30 ctl ps
 
-# deploy NAMESPACE SERVICE SCRIPT [KEYS]: deploys and sets $id.
-deploy() {
+# deploy_script NAMESPACE SERVICE SCRIPT [KEYS]: deploys and sets $id.
+deploy_script() {
 	cat >"$work/app.yaml" <<-END
 	namespace: $1
 	services:
@@ -26,7 +26,7 @@ numbered() { # numbered NAME FIRST LAST
 }
 
 # --- the output of failed deploys
-deploy shop crash 'busybox seq 300; exit 3' "$NEVER"
+deploy_script shop crash 'busybox seq 300; exit 3' "$NEVER"
 crashed=$id
 exits 6 'a first deploy that crashes'
 like "$err" "ployzctl logs --deploy $crashed" 'names the command for its output'
@@ -45,17 +45,17 @@ is "$code $out" '1 ' 'an operator of another namespace gets no line'
 like "$err" 'eve has no scope for namespace shop' 'and the reason'
 unlike "$err" 'wrote nothing' 'and no other'
 
-deploy shop web 'echo old; until [ -e /tmp/grow ]; do sleep 0.1; done; busybox rm /tmp/grow; exec busybox tail /dev/zero' \
+deploy_script shop web 'echo old; until [ -e /tmp/grow ]; do sleep 0.1; done; busybox rm /tmp/grow; exec busybox tail /dev/zero' \
 	'resources: {memory: 32M}'
 exits 0 'a deploy that succeeds'
 run ctl logs --deploy "$id"
 exits 1 'has no kept output'
-deploy shop web 'echo new >&2; exec sleep 600' "replicas: 2, $NEVER"
+deploy_script shop web 'echo new >&2; exec sleep 600' "replicas: 2, $NEVER"
 exits 6 'an update that never gets ready'
 like "$(ctl --json logs --deploy "$id")" '"message":"new","stream":"stderr"' 'has its output'
 is "$(ctl logs web)" 'web/0 | old' 'the service shows that of its running instance'
 
-deploy early job 'sleep 600' 'pre_deploy: {command: [/bin/sh, -c, "busybox seq 30000; exit 1"]}'
+deploy_script early job 'sleep 600' 'pre_deploy: {command: [/bin/sh, -c, "busybox seq 30000; exit 1"]}'
 exits 6 'a pre_deploy command that fails'
 is "$(ctl logs --tail 1000 --deploy "$id")" "$(numbered job/pre_deploy 29001 30000)" 'has its last lines'
 
@@ -90,7 +90,7 @@ engine_api DELETE "/containers/$web?force=1" >"$work/out"
 ok 'a removed container stays listed' within 30 shows ' gone .* its container (was removed|does not exist|no longer exists)'
 run ctl ps
 exits 1 'and ps says no'
-deploy shop web 'exit 1' "$NEVER"
+deploy_script shop web 'exit 1' "$NEVER"
 run ctl ps shop
 exits 1 'also after a failed deploy has dropped its fact'
 like "$out" ' web +0 .* gone ' 'it is still listed'

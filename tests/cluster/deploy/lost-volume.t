@@ -12,7 +12,7 @@ need_wireguard
 apart "$0"
 lab_start 2 --engine fake
 
-deploy() { # deploy [MORE OF DB]
+deploy_shop() { # deploy_shop [MORE OF DB]
 	cat >"$work/app.yaml" <<-END
 	namespace: shop
 	volumes: {data: {}, cache: {mode: shared}}
@@ -33,9 +33,9 @@ follow() { # follow PROBLEM VERB [OPTION]: runs the command with this verb that 
 	exits 0 "the step \`$2\` for '$1' works" || diag "$err"
 }
 
-deploy ', placement: {machines: [m2]}'
+deploy_shop ', placement: {machines: [m2]}'
 exits 0 'the database starts on m2'
-deploy
+deploy_shop
 like "$(on m1 ns ls)" '^shop .* 3/3 ' 'everything is ready'
 run on m1 machine rm m2 </dev/null
 like "$err" 'loses volumes shop/cache \(shared\), shop/data with machine m2' 'machine rm names the volumes before it asks'
@@ -61,6 +61,6 @@ follow 'volume shop/data' 'volume rm'
 follow 'shop/db' rollback --yes
 ok 'no problem remains' within 60 on m1 doctor || diag "$(on m1 doctor 2>&1)"
 run on m1 ns rm shop --yes
-deploy
+deploy_shop
 exits 0 'the same manifest deploys again'
 done_testing

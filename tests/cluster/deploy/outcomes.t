@@ -28,7 +28,7 @@ manifest() { # manifest NAMESPACE VERSION [MORE OF DB] [MORE OF WEB]: writes $wo
 	        pre_deploy: {command: [/migrate]}${4-}}
 	END
 }
-deploy() {
+deploy_app() {
 	run on m1 deploy -f "$work/app.yaml"
 	id=$(printf '%s\n' "$err" | sed -n 's/^deploy \([a-z0-9]*\)$/\1/p')
 }
@@ -44,7 +44,7 @@ hold() { # hold NAMESPACE PHASE: starts a deploy and waits until it is held befo
 
 # --- a failed first deploy
 manifest shop 1 "$on_m2" "$broken"
-deploy
+deploy_app
 exits 6 'a first deploy fails'
 unlike "$err" 'nothing changed' 'it does not claim that nothing changed'
 like "$err" 'volume data on machine m2 was created, and is kept' 'it names the volume'
@@ -53,17 +53,17 @@ manifest shop 1
 plan
 like "$out" "= data on m2: existing, kept from deploy $id" 'the next plan knows the volume'
 on m1 machine drain --no-move m2 >"$work/out" 2>&1
-deploy
+deploy_app
 exits 6 'a deploy is refused while the machine of the volume is draining'
 like "$err" 'volume data is on machine m2' 'because of the volume'
 on m1 machine activate m2 >"$work/out" 2>&1
-deploy
+deploy_app
 exits 0 'the next deploy commits'
 like "$(on m1 ns show shop)" '^volume  *data on machine m2 \(dir, generation 1\)$' 'with that volume'
 
 # --- a failed update
 manifest shop 2 '' "$broken"
-deploy
+deploy_app
 exits 6 'an update that changes db and breaks web fails'
 restarted='instance shop.db.0.[a-z0-9]* on machine m2 was stopped and started again'
 unlike "$err" 'nothing changed' 'it does not claim that nothing changed'
@@ -87,7 +87,7 @@ rm "$PLOYZ_FAILPOINT/shop.query"
 
 # --- rollback
 manifest shop 3 '' ', pull: always'
-deploy
+deploy_app
 exits 0 'a second revision'
 run on m1 rollback shop
 exits 0 'a rollback to other images commits'
@@ -107,7 +107,7 @@ manifest blog 1
 plan
 like "$out" '= data on m2: existing' 'the next plan knows the volume'
 fault kill m2 >"$work/out" 2>&1
-deploy
+deploy_app
 exits 6 'a deploy is refused while the machine of the volume is off'
 like "$err" 'volume data is on machine m2' 'because of the volume'
 

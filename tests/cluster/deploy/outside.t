@@ -9,23 +9,23 @@
 
 cluster_with_images
 
-deploy() {
+try_deploy() { # try_deploy FILE
 	run ctl deploy -f "$1"
 }
 log_end() {
 	stream_info PLOYZ_INTENT | sed -n 's/.*"last_seq": *\([0-9]*\).*/\1/p'
 }
 web_manifest shop 2 shop >"$work/shop.yaml"
-deploy "$work/shop.yaml"
+try_deploy "$work/shop.yaml"
 exits 0 'two replicas'
 
 # --- a deploy that changes nothing, after one that failed
 sed 's/http: {port: http, path: .health}, interval: 200ms/exec: [\/bin\/false], interval: 100ms, retries: 2/' \
 	"$work/shop.yaml" >"$work/bad.yaml"
-deploy "$work/bad.yaml"
+try_deploy "$work/bad.yaml"
 exits 6 'a deploy that fails'
 before=$(log_end)
-deploy "$work/shop.yaml"
+try_deploy "$work/shop.yaml"
 like "$err" 'nothing to change' 'then one that changes nothing'
 is "$(log_end)" "$before" 'appends nothing to the log'
 committed=$(ctl ns history shop | awk 'NR == 2 {print $1 " " $2 " " $3}')
@@ -81,21 +81,21 @@ is "$(containers pre)" '' 'and nothing of it is left'
 	web_manifest blog 1 blog
 	echo 'grants: {blog.test: [shop]}'
 } >"$work/blog.yaml"
-deploy "$work/blog.yaml"
+try_deploy "$work/blog.yaml"
 sed 's/hosts: \[shop.test\]/hosts: [blog.test], path: \/shop/' "$work/shop.yaml" >"$work/path.yaml"
-deploy "$work/path.yaml"
+try_deploy "$work/path.yaml"
 ok 'a granted path is served' within 30 answers blog.test /shop shop
 sed '/^grants/d' "$work/blog.yaml" >"$work/alone.yaml"
 run ctl plan -f "$work/alone.yaml"
 like "$out" 'warning: route blog.test/shop of namespace shop will lose its grant and no longer be served' \
 	'the plan names the route that loses its grant'
-deploy "$work/alone.yaml"
+try_deploy "$work/alone.yaml"
 run ctl route ls
 exits 1 'route ls says no'
 like "$err" 'cannot serve route blog.test/shop of shop/web .*does not grant it to shop' 'and names the route'
 run ctl status
 like "$out" 'route blog.test/shop of shop/web not served .*does not grant it to shop' 'so does status'
-deploy "$work/blog.yaml"
+try_deploy "$work/blog.yaml"
 run ctl route ls
 exits 0 'granted again, it is served'
 

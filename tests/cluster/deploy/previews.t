@@ -7,12 +7,8 @@
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-must() {
-	"$@" >"$work/must" 2>&1 </dev/null || bail "cannot run $*: $(cat "$work/must")"
-}
-
-# deploy NAMESPACE RELEASE [OPTION…]: like Redis, the cache writes to its image's VOLUME when it stops.
-deploy() {
+# deploy_release NAMESPACE RELEASE [OPTION…]: like Redis, the cache writes to its image's VOLUME when it stops.
+deploy_release() {
 	cat >"$work/shop.yaml" <<-END
 	namespace: $1
 	services:
@@ -49,7 +45,7 @@ must engine_api POST "/build?t=$image:cache" -H 'Content-Type: application/x-tar
 at_end "engine_image_rm $image:cache"
 echo sesame >"$work/value"
 must ctl secret set shop/password -f "$work/value"
-must deploy shop 1
+must deploy_release shop 1
 must ctl exec shop/cache -- /bin/sh -c 'echo kept >/data/dump'
 volumes_before=$(volumes)
 
@@ -60,10 +56,10 @@ like "$code $err" "^2 .*has no service 'typo'" 'a variable of an unknown service
 must ctl branch shop pr --env 'web/A=a, b=c' --env A=everywhere --env web/B= --yes
 is "$(values pr/web)" 'a, b=c||1' "a service's own variable takes precedence, and one replaces a secret"
 is "$(values pr/cache)" 'everywhere|unset|unset' 'another service gets only the general one'
-must deploy shop 2 --namespace pr
+must deploy_release shop 2 --namespace pr
 is "$(values pr/web)" 'a, b=c||2' 'a deploy keeps them'
-like "$(deploy shop 2 --namespace pr 2>&1)" 'nothing to change' 'its repetition changes nothing'
-run deploy pr 3
+like "$(deploy_release shop 2 --namespace pr 2>&1)" 'nothing to change' 'its repetition changes nothing'
+run deploy_release pr 3
 like "$err" 'cannot change variable ' 'a deploy that would drop them is refused'
 unlike "$out$err" everywhere 'its plan shows no value'
 must ctl promote pr shop
@@ -87,7 +83,7 @@ must ctl branch pr pr-child --env A=child --yes
 is "$(values pr-child/web)" 'child||1' 'a branch of the branch replaces one variable, and inherits the other'
 ok 'it is removed' ctl ns rm pr-child --volumes --yes
 must ctl ns rm pr --yes
-must deploy shop 2 --namespace pr --yes
+must deploy_release shop 2 --namespace pr --yes
 is "$(values pr/web)" 'a, b=c||2' 'the variables outlast a removal of only the services'
 must ctl ns rm pr --volumes --yes
 must ctl branch shop pr --env B=new --yes

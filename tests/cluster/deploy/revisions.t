@@ -24,7 +24,7 @@ shop() {
 	    stop_grace: 1s
 	END
 }
-deploy() { # deploy NAME VERSION COLOUR
+deploy_shop() { # deploy_shop NAME VERSION COLOUR
 	shop "$2" "$3" >"$work/shop.yaml"
 	run ctl deploy -f "$work/shop.yaml"
 	exits 0 "$1"
@@ -37,8 +37,8 @@ revisions() {
 }
 
 resolver_port=${resolver#*:}
-deploy 'the first revision' v1 blue
-deploy 'the second one' v2 green
+deploy_shop 'the first revision' v1 blue
+deploy_shop 'the second one' v2 green
 is "$(get shop.test /file/etc/version)" v2 'runs'
 ok 'nothing is wrong' within 30 status_is_good
 

@@ -24,22 +24,22 @@ web() {
 	END
 }
 
-# deploy NAME IMAGE-TAG REPLICAS WHAT
-deploy() {
+# deploy_web NAME IMAGE-TAG REPLICAS WHAT
+deploy_web() {
 	web "$1" "$2" "$3" >"$work/web.yaml"
 	run ctl deploy -f "$work/web.yaml"
 	exits 0 "$4"
 }
 
-deploy one v1 2 'two replicas'
+deploy_web one v1 2 'two replicas'
 is "$(get steady.test / | head -n 1)" one 'which answer'
 
 load_start steady.test /
-deploy two v1 2 'a redeploy under load'
-deploy three v2 2 'another image under load'
-deploy three v2 4 'more replicas under load'
-deploy three v2 2 'fewer replicas under load'
-deploy four v1 2 'and back'
+deploy_web two v1 2 'a redeploy under load'
+deploy_web three v2 2 'another image under load'
+deploy_web three v2 4 'more replicas under load'
+deploy_web three v2 2 'fewer replicas under load'
+deploy_web four v1 2 'and back'
 load_end
 load_was_clean 'quick answers: not one request failed'
 for name in one two three four; do
@@ -48,8 +48,8 @@ done
 
 # Responses that are in progress at the switch are completed by the old instance.
 load_start steady.test /slow/700
-deploy five v2 2 'a redeploy while every request takes 0.7 s'
-deploy six v1 2 'and another'
+deploy_web five v2 2 'a redeploy while every request takes 0.7 s'
+deploy_web six v1 2 'and another'
 load_end
 load_was_clean 'slow answers: not one request failed'
 

@@ -11,10 +11,6 @@ apart "$0"
 . tests/cluster/https/https.sh
 . tests/cluster/edge/front.sh
 
-must() {
-	ctl "$@" >"$work/out" 2>&1 </dev/null || bail "ployzctl $*: $(cat "$work/out")"
-}
-
 operate_from() { # operate_from MACHINE
 	store=$1 cluster_dir=$lab/$1
 }
@@ -36,8 +32,8 @@ has_three_stores() {
 add_machine() { # add_machine MACHINE
 	rm -rf "${lab:?}/$1/etc" "$lab/$1/state"
 	fault start "$1" >/dev/null
-	must machine invite --machine "$(ctl quorum show | sed -n 's/^the store runs on \(m.\).*/\1/p')"
-	grep -v ' ' "$work/out" >"$lab/$1/token"
+	must ctl machine invite --machine "$(ctl quorum show | sed -n 's/^the store runs on \(m.\).*/\1/p')"
+	grep -v ' ' "$work/must.out" >"$lab/$1/token"
 	members="$members $1"
 	ok "the balancer takes the new $1 in" within 90 balancer_has "$1" '^UP L7OK 200'
 	ok '  and the cluster has three stores and no problem' within 90 has_three_stores || diag "$(ctl status 2>&1; grep -rhIs 'quorum set 3' "$work/lab.log" "$lab"/m?/log)"
@@ -53,7 +49,7 @@ serials() {
 
 renews() { # renews HOST
 	old=$(serials "$1")
-	must cert renew "$1"
+	must ctl cert renew "$1"
 	like "$(serials "$1" | grep -vF "$old")" '^serial=[0-9A-F]+$' "every gateway has a renewed certificate of $1"
 }
 
@@ -64,11 +60,11 @@ instances_for() { # instances_for [CURL-OPTION…]: counts the instances that an
 replace() { # replace MACHINE SUCCESSOR HOST-TO-RENEW
 	operate_from "$(others "$1" | cut -d ' ' -f 1)"
 	visitors_start
-	must machine drain "$1"
+	must ctl machine drain "$1"
 	ok "the balancer takes the drained $1 out, and its connections end" within 70 balancer_has "$1" '^DOWN L7STS 503 0$'
 	is "$(curl -s --max-time 10 --haproxy-protocol -o /dev/null -w '%{http_code}' -H 'Host: plain.example' "http://$(address "$1")/")" \
 		200 '  the gateway keeps serving'
-	must machine rm "$1" --yes
+	must ctl machine rm "$1" --yes
 	ok '  and closes its ports after the removal' within 30 is_closed "$1"
 	turn_off "$1"
 	add_machine "$2"
@@ -82,11 +78,11 @@ lab_start 4
 front_start
 pebble_start
 turn_off m4
-must machine rm m4 --force --yes
-must quorum set 3 --force
+must ctl machine rm m4 --force --yes
+must ctl quorum set 3 --force
 DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_image "$image:v1" || bail 'm1 takes no image'
 
-must route trust "$(ip -o route get "$(address m1)" | sed 's/.* src \([0-9.]*\).*/\1/')" $CDN --proxy-protocol
+must ctl route trust "$(ip -o route get "$(address m1)" | sed 's/.* src \([0-9.]*\).*/\1/')" $CDN --proxy-protocol
 for member in $members; do
 	ok "the balancer takes $member in" within 30 balancer_has "$member" '^UP L7OK 200'
 done
@@ -106,8 +102,8 @@ services:
       - http: {port: http, hosts: [shop.example, cdn.example], tls: auto, sticky: true, compress: true, allow: [$VISITOR/32]}
       - http: {port: http, hosts: [plain.example]}
 END
-must acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca "$work/ca.pem"
-must deploy -f "$work/shop.yaml"
+must ctl acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca "$work/ca.pem"
+deploy "$work/shop.yaml"
 for host in shop.example cdn.example; do
 	like "$(serials $host)" '^serial=[0-9A-F]+$' "every gateway has the first certificate of $host"
 	is "$($browser --interface 127.0.0.1 -H "X-Forwarded-For: $VISITOR" -o /dev/null -w '%{http_code}' https://$host/)" 403 \

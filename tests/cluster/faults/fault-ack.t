@@ -104,7 +104,7 @@ for write in $WRITES; do
 		else
 			lose "$loss" "$write" "$ns"
 		fi
-		deploy m1 "d-$ns" "$(image_of "$write")" "$ns" >"$work/out"
+		ask_deploy m1 "d-$ns" "$(image_of "$write")" "$ns" >"$work/out"
 	done
 done
 

@@ -12,7 +12,7 @@ PROGRAMS='meshd leased placerd routed dnsd agentd certd timerd bus store gateway
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"
 
-deploy() {
+deploy_web() {
 	serving=$1
 	web_manifest whole 2 "$1" >"$work/web.yaml"
 	run ctl deploy -f "$work/web.yaml"
@@ -65,12 +65,12 @@ engine_start_kept || bail "$engine_reason"
 image=plt-$$
 engine_image "$image:v1" || bail 'the engine takes no image'
 cluster_start
-deploy one 'a deploy'
+deploy_web one 'a deploy'
 
 # shellcheck disable=SC2046 # lists of pids, here and below
 kill -KILL $(all_pids)
 as_before 'every program'
-deploy two 'the next deploy'
+deploy_web two 'the next deploy'
 
 kill -KILL $(all_pids) "$(cat "$engine_own/pid")"
 within 30 engine_answers "$DOCKER_HOST"
@@ -80,7 +80,7 @@ kill -KILL "$dev_pid" $(all_pids)
 within 30 gone "$dev_pid"
 dev_again 'and dev'
 as_before 'and dev'
-deploy three 'the next deploy'
+deploy_web three 'the next deploy'
 
 # In the middle of a deploy whose candidates are ready.
 : >"$PLOYZ_FAILPOINT/whole.commit"
@@ -98,7 +98,7 @@ dev_again 'in the middle of a deploy'
 ok 'it serves what was committed' within 30 answers whole.test / three
 # shellcheck disable=SC2086 # a list of containers
 is "$(life $committed)" "$lived" 'from containers that went on'
-deploy five 'the next deploy'
+deploy_web five 'the next deploy'
 is "$(lines "$(containers whole)")" 2 'has removed what the dead one left'
 answers whole.test / five
 is "$?" 0 'and is in effect'

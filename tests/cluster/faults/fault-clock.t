@@ -57,7 +57,7 @@ web() { # web NAME [ARGUMENT…]
 	    stop_grace: 1s
 	END
 }
-deploy() {
+deploy_web() {
 	web "$@" >"$work/next.yaml"
 	run timeout 60 "$BUILD/bin/ployzctl" --dir "$cluster_dir" deploy -f "$work/next.yaml"
 }
@@ -71,7 +71,7 @@ cluster_start
 unset LD_PRELOAD
 like "$(tr '\0' '\n' <"/proc/$(pid_of leased)/environ")" '^LD_PRELOAD=.*libfaketime' 'the daemons run under it'
 like "$(cat "/proc/$(pid_of leased)/maps")" libfaketime 'and have it loaded'
-deploy one
+deploy_web one
 exits 0 'a deploy'
 
 real=$(date -u +%s)
@@ -101,7 +101,7 @@ for by in +3600 -3600; do
 	is "$?" 0 'the deploy across the step is done'
 	unlike "$(cat "$work/across.out")" 'LEASE_LOST|lease .* lost|could not be renewed' 'its lease was not lost'
 	is "$(get clock.test / | head -n 1)" "across$by" 'and it serves'
-	deploy "after$by"
+	deploy_web "after$by"
 	exits 0 'the next deploy'
 	run timeout 10 "$BUILD/bin/ployzctl" --dir "$cluster_dir" logs web
 	exits 0 'output is shown'
@@ -112,7 +112,7 @@ for by in +3600 -3600; do
 		ok "the $name is killed and there again" within 20 restarted "$name" "$old"
 	done
 	ok 'the store answers again' within 15 store_answers
-	deploy "again$by"
+	deploy_web "again$by"
 	exits 0 'a deploy after that'
 	load_end
 	load_was_clean 'traffic after the step'
@@ -121,7 +121,7 @@ for by in +3600 -3600; do
 done
 ok 'all of it in less time than the clock was stepped by' test $(($(date -u +%s) - real)) -lt 600
 step +0
-deploy back
+deploy_web back
 exits 0 'the clock steps back again: a deploy'
 ok 'and no problem is left' within 20 ctl status
 unlike "$(cat "$work/dev.log")" 'was killed by SIGABRT|watchdog' 'nobody was ended for it'

@@ -30,7 +30,7 @@ web() { # web NAME
 	web_manifest full 2 "$1"
 	echo "    files: {/etc/note: $1}"
 }
-deploy() { # deploy NAME
+deploy_web() { # deploy_web NAME
 	web "$1" >"$work/next.yaml"
 	run timeout 150 ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml"
 }
@@ -59,7 +59,7 @@ store_disk() { # store_disk VERSION
 	fill "$cluster_dir/state/store"
 	# The rest of the last page may still take some entries.
 	tries=0
-	while deploy "none-$tries" && [ "$code" -eq 0 ] && [ "$tries" -lt 5 ]; do
+	while deploy_web "none-$tries" && [ "$code" -eq 0 ] && [ "$tries" -lt 5 ]; do
 		tries=$((tries + 1))
 		before=$(containers full)
 		fill "$cluster_dir/state/store"
@@ -94,7 +94,7 @@ store_killed() {
 # The local mirrors are not written: requests go through the store, and the mirrors follow later.
 bus_disk() {
 	fill "$cluster_dir/state/bus"
-	deploy "no-mirror-$1"
+	deploy_web "no-mirror-$1"
 	exits 0 "the local bus's disk is full: a deploy needs the store alone"
 	serves "no-mirror-$1"
 	ok 'status reports it' within 20 status_says "the disk used by the local bus is full ($cluster_dir/state/bus"
@@ -109,7 +109,7 @@ bus_disk() {
 agent_disk() {
 	fill "$cluster_dir/state/agentd"
 	load_start full.test /
-	deploy "no-state-$1"
+	deploy_web "no-state-$1"
 	exits 6 "the disk of agentd's state is full: the deploy is refused"
 	like "$err" "cannot place slot 0 .*: the disk of its agentd is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
 	like "$err" '; on machine .*, free up space on that disk' 'and the next step'
@@ -125,7 +125,7 @@ gateway_disk() {
 	replaced=$(containers full)
 	fill "$cluster_dir/state/routed"
 	load_start full.test /
-	deploy "no-files-$1"
+	deploy_web "no-files-$1"
 	exits 7 "the disk of the gateway's files is full: the deploy commits, its clean-up is pending"
 	like "$err" 'routed on machine [a-z0-9-]* has not confirmed .* cannot write .*/table.json: No space left on device' 'naming the file'
 	like "$err" 'run `ployzctl deploy sweep full`' 'and the next step'
@@ -172,7 +172,7 @@ for version in $(servers); do
 	[ "$version" = installed ] || PATH=$BUILD/nats/$version:$plain_path
 	cluster_start
 	PATH=$plain_path
-	deploy one
+	deploy_web one
 	exits 0 "nats-server $version: a deploy on small disks"
 	store_disk "$version"
 	if [ "${FAULTS-}" = whole ]; then
@@ -192,11 +192,11 @@ engine_start_own || bail "$engine_reason"
 engine_image "$image:v1" || bail 'the engine takes no image'
 cluster_dir=$work/dev-engine
 cluster_start
-deploy one
+deploy_web one
 exits 0 'an engine with a small disk: a deploy'
 load_start full.test /
 fill "$ENGINE_TMPDIR"
-deploy two
+deploy_web two
 exits 6 "the engine's disk is full: the deploy is refused, nothing has changed"
 like "$err" "cannot place slot 0 .*: the disk of its container engine is full \\($ENGINE_TMPDIR" 'naming the disk'
 like "$err" '; on machine .*, free up space on that disk' 'and the next step'

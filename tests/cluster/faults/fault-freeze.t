@@ -70,7 +70,7 @@ begin() {
 		case $case in
 		opening | committing | closing) keep "$1" "$case" ;;
 		esac
-		deploy "$1" "old-$1-$case" "$(image_of "$case")" "$1-$case" >"$work/out"
+		ask_deploy "$1" "old-$1-$case" "$(image_of "$case")" "$1-$case" >"$work/out"
 	done
 	within $PATIENCE_S held "$1" renewal || bail 'the rollout is not held'
 	keep "$1" renewal
@@ -89,13 +89,13 @@ release_failpoints() {
 
 # force MACHINE: while its leased is stopped, breaks its leases and executes other deploys on m2.
 force() {
-	deploy m2 "refused-$1" ok:2 "$1-between" >"$work/out"
+	ask_deploy m2 "refused-$1" ok:2 "$1-between" >"$work/out"
 	ok "$1 is stopped: another machine is refused while it holds the lease" within $PATIENCE_S ended m2 "refused-$1" refused
 	for case in $CASES; do
 		ask m2 lease.break "{\"namespace\":\"$1-$case\",\"operator\":\"boss@desk\"}" >"$work/broken-$1-$case"
 	done
 	for case in $CASES; do
-		deploy m2 "new-$1-$case" ok:2 "$1-$case" >"$work/out"
+		ask_deploy m2 "new-$1-$case" ok:2 "$1-$case" >"$work/out"
 	done
 	for case in $CASES; do
 		within $PATIENCE_S ended m2 "new-$1-$case" 'done' || fail "$1, $case: the other deploy goes through" \
@@ -162,7 +162,7 @@ continued() {
 		diag "$(why "$1" "$case")"
 	done
 	unlike "$("$bus" "$bus_url" request "ployz.v1.$1.agentd.list" '{}')" "\"deploy\":\"old-$1" "$1: no container of its deploys is left"
-	deploy "$1" "after-$1" ok:3 "$1-between" >"$work/out"
+	ask_deploy "$1" "after-$1" ok:3 "$1-between" >"$work/out"
 	ok "$1: the next deploy goes through" within $PATIENCE_S ended "$1" "after-$1" 'done'
 }
 

@@ -45,8 +45,8 @@ manifest() {
 	END
 }
 
-# deploy NAMESPACE LABEL [ARGUMENT…]: in the background; its output in $work/LABEL-NAMESPACE.
-deploy() {
+# start_deploy NAMESPACE LABEL [ARGUMENT…]: in the background; its output in $work/LABEL-NAMESPACE.
+start_deploy() {
 	deploy_ns=$1 deploy_label=$2
 	shift 2
 	number=$((number + 1))
@@ -163,7 +163,7 @@ prepare() {
 	for pair in $pairs; do
 		ns=$(namespace_of "$pair")
 		: >"$work/problems-$ns"
-		deploy "$ns" first
+		start_deploy "$ns" first
 	done
 	for pair in $pairs; do
 		ns=$(namespace_of "$pair") point=${pair#*/}
@@ -175,9 +175,9 @@ prepare() {
 		end_later $!
 		[ "$point" = starting ] || : >"$PLOYZ_FAILPOINT/$ns.$point"
 		case $point in
-		starting) deploy "$ns" mid --start-after 20000 ;;
-		abort | resume | close) deploy "$ns" mid --exit 3 ;;
-		*) deploy "$ns" mid ;;
+		starting) start_deploy "$ns" mid --start-after 20000 ;;
+		abort | resume | close) start_deploy "$ns" mid --exit 3 ;;
+		*) start_deploy "$ns" mid ;;
 		esac
 	done
 	for pair in $pairs; do
@@ -225,7 +225,7 @@ next_deploys() {
 		ns=$(namespace_of "$pair")
 		head_is_right "$ns"
 		within 20 ctl_ended "$work/mid-$ns"
-		deploy "$ns" next
+		start_deploy "$ns" next
 	done
 	for pair in $pairs; do
 		ns=$(namespace_of "$pair")

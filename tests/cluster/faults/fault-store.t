@@ -25,14 +25,14 @@ web() { # web NAME
 	web_manifest kept 2 "$1"
 }
 
-deploy() { # deploy NAME
+deploy_web() { # deploy_web NAME
 	web "$1" >"$work/next.yaml"
 	run timeout 90 ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml"
 }
 
 # deployed NAME: deploys, and checks that the deploy is in effect.
 deployed() {
-	deploy "$1"
+	deploy_web "$1"
 	[ "$code" -eq 0 ] || wrong "the deploy of $1 ended with $code: $out$err"
 	answers kept.test / "$1" || wrong "$1 is not in effect: $(get kept.test / | head -n 1)"
 }
@@ -204,7 +204,7 @@ store_case() {
 	within 45 status_names_accept || wrong "status: $(cat "$work/status")"
 	case_result "$kind$1: daemons that are restarted serve it too" "$work/status" "$work/dev.log"
 
-	deploy four
+	deploy_web four
 	[ "$code" -ne 0 ] || wrong "the deploy ended with 0: $out$err"
 	run timeout 60 ployzctl --dir "$cluster_dir" deploy sweep kept
 	untouched 'a deploy and a sweep were asked for'
@@ -240,7 +240,7 @@ replica_case() {
 	case $1 in
 	replica-empty) make_empty "$cluster_dir/state/$follower" ;;
 	replica-behind)
-		deploy three
+		deploy_web three
 		load_end
 		deployed six
 		serving=$(containers kept)

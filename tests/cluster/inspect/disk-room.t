@@ -35,7 +35,7 @@ has_room() {
 	sync -f "$disk"
 	[ "$(free_mib)" -ge 2 ]
 }
-deploy() { # deploy VERSION
+deploy_web() { # deploy_web VERSION
 	DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_image "localhost/app:$1" && on m1 deploy -f - <<-END
 	namespace: shop
 	volumes: {data: {}}
@@ -52,8 +52,8 @@ engine_says() { # engine_says REGEX
 
 fallocate -l "$(($(free_mib) - 350))M" "$disk/filler"
 lab_start 1 --forward none ${ENGINE:+--engine "$ENGINE"}
-ok 'a deploy works on a disk that is nearly full' deploy 1
-ok 'and another' deploy 2
+ok 'a deploy works on a disk that is nearly full' deploy_web 1
+ok 'and another' deploy_web 2
 is "$(reported | jq -c '[.advisory, .device]' | sort -u)" "[true,\"$(mountpoint -d "$disk")\"]" \
 	'all its problems are advisory, and name one device'
 ok 'the volume gets data' on m1 exec shop/web -- busybox dd if=/dev/urandom of=/data/file bs=1M count=12

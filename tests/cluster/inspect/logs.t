@@ -26,10 +26,9 @@ service() { # service NAME MACHINE SCRIPT [KEYS]
 	echo "$1: {image: 'localhost/talk:1', init: true, stop_grace: 1s, ready: {running: 200ms}, placement: {machines: [$2]},
 	      command: [sh, -c, '$3; exec sleep 999']${4:+, $4}}" | tr -d '\n\t'
 }
-deploy() { # deploy NAMESPACE SERVICES
+deploy_services() { # deploy_services NAMESPACE SERVICES
 	echo "{namespace: $1, services: {$2}}" >"$work/next.yaml"
-	run on m1 deploy --yes -f "$work/next.yaml"
-	[ "$code" -eq 0 ] || bail "cannot deploy: $out $err"
+	must on m1 deploy --yes -f "$work/next.yaml"
 }
 words() { # words ARGUMENT…: prints the lines and the notes of `logs` on one line.
 	on m1 logs "$@" 2>&1 | sed 's/^[^|]*| //' | paste -sd ' '
@@ -50,7 +49,7 @@ unsaved() {
 }
 
 # --- deploys and a move; Podman 4 has times in whole seconds
-deploy shop "$(service web m2 'echo KeyError; busybox seq 30000'), $(service old m1 true)"
+deploy_services shop "$(service web m2 'echo KeyError; busybox seq 30000'), $(service old m1 true)"
 within 30 shows 30000 --tail 1 shop/web
 for step in old:one web:two old:three; do
 	sleep 1.1
@@ -61,10 +60,10 @@ follower=$started
 within 30 grep -q three "$work/followed"
 middle=$(date -u +%FT%TZ)
 sleep 1.1
-deploy shop "$(service web m1 'printf step-; sleep 0.1; echo four' 'tty: true')"
+deploy_services shop "$(service web m1 'printf step-; sleep 0.1; echo four' 'tty: true')"
 within 30 grep -q four "$work/followed"
 sleep 1.1
-deploy shop "$(service web m1 'echo step-five')"
+deploy_services shop "$(service web m1 'echo step-five')"
 steps='step-one step-two step-three step-four step-five'
 within 30 grep -q five "$work/followed"
 is "$(sed 's/^[^|]*| //' "$work/followed" | xargs)" "$steps" '--follow merges its backlog, and shows each later line once'
@@ -83,20 +82,20 @@ done >"$work/heads"
 is "$(sort -u "$work/heads")" 'web/0 | KeyError' 'a reader that leaves early ends its streams'
 
 # --- gaps
-deploy blog "$(service web m2 'echo first' 'resources: {log: 64K}')"
+deploy_services blog "$(service web m2 'echo first' 'resources: {log: 64K}')"
 within 30 saved m2 blog
 write blog/web 'busybox seq 5000'
 ok 'a rotation is reported' within 30 shows 'blog/web on machine m2 begins at .*has rotated' blog --since 10m --grep first
 
-deploy full "$(service web m1 'echo lost')"
+deploy_services full "$(service web m1 'echo lost')"
 logs=$(find "$lab/m1" -path '*/agentd/logs')
 inside m1 mount -t tmpfs -o size=4k tmpfs "$logs" || bail 'cannot make a full disk'
-deploy full "$(service web m1 true)"
+deploy_services full "$(service web m1 true)"
 inside m1 umount "$logs"
 like "$(words full --since 10m)" 'the disk was full' 'a full disk does not stop a deploy, and the gap is reported'
 
 # --- a machine misses `ns rm`, and boots without the store
-deploy blog "$(service web m2 'echo second' 'restart: "no"'), $(service db m2 'echo database')"
+deploy_services blog "$(service web m2 'echo second' 'restart: "no"'), $(service db m2 'echo database')"
 inside m2 sync -f "$lab/m2"
 fault kill m2
 on m1 ns rm shop --yes >"$work/out" 2>&1

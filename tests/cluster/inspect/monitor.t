@@ -13,10 +13,9 @@ for version in v3 foreign; do
 	at_end "engine_image_rm $image:$version"
 done
 
-deploy() { # deploy NAMESPACE VERSION [SED-SCRIPT]
+deploy_web() { # deploy_web NAMESPACE VERSION [SED-SCRIPT]
 	web_manifest "$1" 1 "$1-$2" | sed "s/:v1/:$2/; ${3-}" >"$work/next.yaml"
-	run ctl deploy -f "$work/next.yaml"
-	[ "$code" -eq 0 ] || bail "cannot deploy: $out $err"
+	deploy "$work/next.yaml"
 }
 
 holds() { # holds NAME FILTER: the filter is true of the JSON lines of the last `run`.
@@ -32,14 +31,14 @@ limited() {
 	ployzctl --context "$work/ci.conf" "$@"
 }
 
-deploy shop v1
+deploy_web shop v1
 run ctl logs --previous shop/web
 like "$code $err" '^1 .*no replaced instance' 'the first revision has no previous output'
-deploy shop v2
-deploy shop v3
+deploy_web shop v2
+deploy_web shop v3
 run ctl logs --previous shop/web
 is "$out" 'web/0 | shop-v2: listens on port 8080' 'only the last replaced instance is shown'
-deploy blog v1 's/blog.test\]/&, tls: local/'
+deploy_web blog v1 's/blog.test\]/&, tls: local/'
 ctl operator add ci --namespaces shop --file "$work/ci.conf" >"$work/operator.log" 2>&1 || bail 'cannot add an operator'
 
 # --- images

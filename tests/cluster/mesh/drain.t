@@ -22,9 +22,6 @@ mkdir "$PLOYZ_FAILPOINT"
 lab_start 3
 DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_image "$image:v1" || bail 'the engine takes no image'
 
-must() { # must VERB…
-	on m1 "$@" >"$work/must" 2>&1 || bail "cannot run $*: $(cat "$work/must")"
-}
 ends_with() { # ends_with CODE NAME
 	exits "$1" "$2" || diag "$out
 $err"
@@ -47,14 +44,14 @@ is_missed() { # is_missed MACHINE
 
 # --- 30 slots in 5 namespaces, all on m2
 
-must machine drain m1
-must machine drain m3
+must on m1 machine drain m1
+must on m1 machine drain m3
 for ns in $NAMESPACES; do
 	web_manifest "$ns" 6 "$ns" >"$work/$ns.yaml"
-	must deploy -f "$work/$ns.yaml"
+	must on m1 deploy -f "$work/$ns.yaml"
 done
-must machine activate m1
-must machine activate m3
+must on m1 machine activate m1
+must on m1 machine activate m3
 is "$(slots_on m2) $(running_on m2)" '30 30' 'm2 runs 30 slots'
 
 load_pids=
@@ -76,12 +73,12 @@ is "$(printf '%s\n' "$err" | sed -n 's/^n[1-5]: deploy .*/begins/p; s/^n[1-5]: .
 run on m1 machine drain m2 --all
 ends_with 0 'a second drain has nothing to do, and does not ask'
 for ns in n3 n4 n5; do
-	must ns rm "$ns" --yes
+	must on m1 ns rm "$ns" --yes
 done
 
 # --- a dead machine, and its return
 
-must machine activate m2
+must on m1 machine activate m2
 lost=$(slots_on m3)
 fault kill m3 >"$work/out" 2>&1
 within 60 is_missed m3 || bail 'm1 has not noticed the loss of m3'
@@ -96,7 +93,7 @@ fault start m3 >"$work/out" 2>&1
 within 90 is_up m3 || bail "m3 has not returned: $(problems_of m1)"
 run on m1 deploy sweep
 ends_with 0 'the clean-up is finished after its return'
-must machine activate m3
+must on m1 machine activate m3
 run on m1 rebalance --dry-run
 like "$out" '^n1: replace web/[0-5] on m3 \(was on m[12]\)$' 'a dry run shows moves to m3'
 is "$(slots_on m3) $(running_on m3)" '0 0' 'nothing has moved there without a command'
@@ -124,9 +121,9 @@ cat >"$work/data.yaml" <<-END
 	    placement: {machines: [m2, m3]}
 	  agent: {image: "$image:v1", replicas: global}
 END
-must machine drain m3 --no-move
-must deploy -f "$work/data.yaml"
-must machine activate m3
+must on m1 machine drain m3 --no-move
+must on m1 deploy -f "$work/data.yaml"
+must on m1 machine activate m3
 starts=$(page data /file/data/starts)
 
 : >"$PLOYZ_FAILPOINT/n1.preview"

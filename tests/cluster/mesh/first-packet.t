@@ -38,7 +38,7 @@ client() { # client NAME MACHINE TARGET VERSION
 		"pre_deploy: {command: [wget, -q, -O, /dev/null, \"http://$3:8080/health.txt\"]}"
 }
 
-deploy() { # deploy NAMESPACE: reads the services from standard input.
+deploy_services() { # deploy_services NAMESPACE: reads the services from standard input.
 	{ printf 'namespace: %s\nservices:\n' "$1" && cat; } >"$work/manifest.yaml"
 	on m1 deploy -f "$work/manifest.yaml" </dev/null
 }
@@ -49,7 +49,7 @@ shop() { # shop VERSION
 		service db2 m2
 		client web1 m1 db2 "$1"
 		client web2 m2 db1 "$1"
-	} | deploy shop
+	} | deploy_services shop
 }
 
 field() { # field NAMESPACE SERVICE FIELD
@@ -111,7 +111,7 @@ bank() { # bank SERVICE…
 	{
 		service vault m2
 		for name; do service "$name" m1; done
-	} | deploy bank
+	} | deploy_services bank
 }
 ok 'a namespace has a container on each machine' bank teller
 teller=$(field bank teller address) teller_id=$(field bank teller container) vault=$(field bank vault address)
@@ -150,7 +150,7 @@ signal_agentd m1 STOP
 engine m1 "/containers/$teller_id?force=1" -X DELETE
 restart_agentd m1 KILL
 guest() { # guest VERSION
-	service guest m1 "$vault" "env: {VERSION: $1}" | deploy guest
+	service guest m1 "$vault" "env: {VERSION: $1}" | deploy_services guest
 }
 ok 'a deploy succeeds while the agentd of another machine does not answer' guest 1 || bail 'no container to test'
 is "$(field guest guest address)" "$teller" 'its container has the address that another namespace had'

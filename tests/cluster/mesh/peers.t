@@ -43,12 +43,12 @@ follow() {
 	# shellcheck disable=SC2086 # the words of the command
 	run on "$1" $follow_words
 }
-# must WHAT COMMAND…: runs a command that has to succeed.
-must() {
-	must_what=$1
+# run_ok WHAT COMMAND…: runs a command that has to succeed.
+run_ok() {
+	run_what=$1
 	shift
 	run "$@"
-	exits 0 "$must_what" || diag "$out$err"
+	exits 0 "$run_what" || diag "$out$err"
 }
 store_value() { # store_value CONTEXT SECRET
 	echo "value of $2" | ployzctl --context "$1" secret set "$2"
@@ -81,15 +81,15 @@ has_published() {
 lab_store=
 lab_start 1 --engine fake
 first=$(operators m1)
-must 'an operator for one namespace' on m1 operator add bob --namespaces shop --file "$work/bob.conf"
-must 'its context works as it was written' ployzctl --context "$work/bob.conf" ns ls
-must 'and one with the name of a later machine' on m1 operator add m2 --namespaces other --file "$work/m2.conf"
+run_ok 'an operator for one namespace' on m1 operator add bob --namespaces shop --file "$work/bob.conf"
+run_ok 'its context works as it was written' ployzctl --context "$work/bob.conf" ns ls
+run_ok 'and one with the name of a later machine' on m1 operator add m2 --namespaces other --file "$work/m2.conf"
 context_of bob m1
-must 'it stores a secret' store_value "$work/bob@m1" shop/db
-must 'twice' store_value "$work/bob@m1" shop/db
-must 'root stores another' store_value "$lab/m1/run/operator.conf" blog/db
+run_ok 'it stores a secret' store_value "$work/bob@m1" shop/db
+run_ok 'twice' store_value "$work/bob@m1" shop/db
+run_ok 'root stores another' store_value "$lab/m1/run/operator.conf" blog/db
 echo password >"$work/password"
-must 'and registry credentials' on m1 registry login system/registry.test -u ada -f "$work/password"
+run_ok 'and registry credentials' on m1 registry login system/registry.test -u ada -f "$work/password"
 end_pid "$lab_pid" 60
 
 # --- two machines join
@@ -108,17 +108,17 @@ is_healthy m2 'doctor finds no problem'
 
 context_of bob m1
 manifest shop 1 3
-must 'that operator deploys to the new machines' ployzctl --context "$work/bob@m1" deploy -f "$work/app.yaml"
+run_ok 'that operator deploys to the new machines' ployzctl --context "$work/bob@m1" deploy -f "$work/app.yaml"
 manifest shop 2 3
 rekey m3
 within 60 all_answer
-must 'also to one that the secret is not sealed to' ployzctl --context "$work/bob@m1" deploy -f "$work/app.yaml"
+run_ok 'also to one that the secret is not sealed to' ployzctl --context "$work/bob@m1" deploy -f "$work/app.yaml"
 run on m3 region set eu compute
 like "$err" 'does not match the key of operator m3; run .ployzctl operator grant m3.' 'root with a new key is told what to do'
 rekey m2
 within 60 all_answer
 context_of bob m2
-must 'and rolls back through such a machine' ployzctl --context "$work/bob@m2" rollback shop
+run_ok 'and rolls back through such a machine' ployzctl --context "$work/bob@m2" rollback shop
 
 # --- doctor names the commands that end a dependence on the first machine
 
@@ -127,8 +127,8 @@ like "$out" '^only machine m1 can decrypt secrets .*blog/db' 'doctor reports the
 follow m1 '^only machine'
 exits 0 'its command works' || diag "$out$err"
 unlike "$(on m1 doctor)" 'can decrypt' 'and ends the dependence'
-must 'the operator of a machine is removed by its id' on m1 operator rm "$m2"
-must 'or by its name' on m1 operator rm m3
+run_ok 'the operator of a machine is removed by its id' on m1 operator rm "$m2"
+run_ok 'or by its name' on m1 operator rm m3
 run on m3 region set eu compute
 exits 6 'root there is refused'
 like "$err" 'machine m3 has no operator; run .ployzctl operator grant m3. on a machine that has one' 'with the next step'
@@ -143,7 +143,7 @@ unlike "$(on m1 doctor)" 'depends' 'and ends the dependence'
 
 # --- the first machine is lost
 
-must 'a secret is stored after the joins' store_value "$lab/m1/run/operator.conf" late/db
+run_ok 'a secret is stored after the joins' store_value "$lab/m1/run/operator.conf" late/db
 fault kill m1 >"$work/fault" 2>&1
 ok 'doctor reports the loss, and nothing else' within 90 reports_only_the_loss || diag "$(on m2 doctor 2>&1)"
 within 60 removal_is_decided
@@ -153,17 +153,17 @@ store=m2 members='m2 m3'
 within 60 all_answer
 for ns in shop blog late; do
 	manifest "$ns" 3 2
-	must "a deploy with the secret of namespace $ns" on m3 deploy -f "$work/app.yaml"
+	run_ok "a deploy with the secret of namespace $ns" on m3 deploy -f "$work/app.yaml"
 done
-must 'logs' on m3 logs blog/web
-must 'operator add' on m3 operator add eve --cluster --system --namespaces '*' --file "$work/eve.conf"
+run_ok 'logs' on m3 logs blog/web
+run_ok 'operator add' on m3 operator add eve --cluster --system --namespaces '*' --file "$work/eve.conf"
 run on m2 operator add m3 --namespaces shop --file "$work/m3.conf"
 like "$err" "the operator of machine m3 is unchanged; .* with the name $m3\$" 'the name of a machine gets a warning'
 run on m3 backup "$work/backup" --to "$(ployzctl backup key "$work/backup.key" 2>"$work/key.err")"
 exits 0 'a backup'
 unlike "$err" 'cannot' 'with every secret'
 is_healthy m3 'doctor finds no problem'
-must 'the next step of that warning' on m2 operator add "$m3" --namespaces shop
+run_ok 'the next step of that warning' on m2 operator add "$m3" --namespaces shop
 run on m3 operator rm eve
 like "$code $err" '^6 .*cluster' "narrows the machine's operator"
 

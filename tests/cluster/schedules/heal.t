@@ -14,9 +14,9 @@ apart "$0"
 export PLOYZ_FAILPOINT="$work/hold"
 mkdir "$PLOYZ_FAILPOINT"
 
-deploy() { # deploy NAMESPACE: deploys the manifest on standard input.
+deploy_input() { # deploy_input NAMESPACE: deploys the manifest on standard input.
 	cat >"$work/$1.yaml"
-	ctl deploy -f "$work/$1.yaml" >"$work/out" 2>&1 </dev/null || bail "$(cat "$work/out")"
+	deploy "$work/$1.yaml"
 }
 
 slots_on() { # slots_on NAMESPACE MACHINE
@@ -48,9 +48,9 @@ engine_kept
 lab_start 3 --engine "$work/engine"
 within 30 all_answer || bail "machines do not answer: $(cat "$work/answer")"
 for ns in shop busy; do
-	web_manifest "$ns" 3 v1 | deploy "$ns"
+	web_manifest "$ns" 3 v1 | deploy_input "$ns"
 done
-{ web_manifest single 3 v1 && echo '    update: stop-first'; } | deploy single
+{ web_manifest single 3 v1 && echo '    update: stop-first'; } | deploy_input single
 
 before=$(writes)
 run ctl heal

@@ -21,9 +21,9 @@ padding=x$(printf %012000d 0)
 quick='running: 1ms, interval: 100ms' # without a probe, an instance is ready after 2 s
 why=$(printf %01000d 0)
 
-must() {
-	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
-	cat "$work/out" >>"$work/said"
+must_and_log() {
+	must "$@"
+	cat "$work/must.out" >>"$work/said"
 }
 admin() { # admin VERB STREAM JSON: sends a request to the store of m1.
 	credential=$lab/m1/etc/credentials/admin.conf
@@ -38,7 +38,7 @@ info() { # info STREAM EXPRESSION: evaluates Perl with the stream's configuratio
 	admin INFO "$1" '' | perl -MJSON::PP -e '($c, $s) = @{decode_json(<STDIN>)}{qw(config state)}; print eval shift' "$2"
 }
 limit() { # limit STREAM KIB
-	must admin UPDATE "$1" "$(info "$1" "\$c->{max_bytes} = $2 * 1024; encode_json(\$c)")"
+	must_and_log admin UPDATE "$1" "$(info "$1" "\$c->{max_bytes} = $2 * 1024; encode_json(\$c)")"
 	is "$(info "$1" '$c->{max_bytes} / 1024')" "$2" "$1 has a limit of $2 KiB"
 }
 ada() {
@@ -55,7 +55,7 @@ project() { # project NUMBER: deploys it with a new manifest and a new secret.
 	    environment: {TOKEN: "\${TOKEN}", A: $padding, B: $padding, C: $padding, D: $padding}
 	END
 	echo "TOKEN=token-$1" >"$work/.env"
-	must ada deploy -f "$work/compose.yaml" --why "$why"
+	must_and_log ada deploy -f "$work/compose.yaml" --why "$why"
 }
 plain() { # plain NAMESPACE NUMBER [PROBE]
 	echo "{namespace: $1, services: {web: {image: 'web:$2', stop_grace: 0s, ready: {${3-$quick}}}}}" >"$work/plain.yaml"
@@ -73,11 +73,11 @@ rolls_back() { # rolls_back NAMESPACE REVISION
 }
 
 # After the store has moved to three machines, the daemons attach to it again.
-must within 60 on m1 status
-must admin INFO INTENT ''
+must_and_log within 60 on m1 status
+must_and_log admin INFO INTENT ''
 run on "$via" store compact --yes
 like "$err" 'it is on another machine' "$via has no store"
-must on "$via" operator add ada --namespaces shop --file "$work/ada.conf"
+must_and_log on "$via" operator add ada --namespaces shop --file "$work/ada.conf"
 
 for pair in $limits; do
 	limit "${pair%:*}" "${pair#*:}"
@@ -86,10 +86,10 @@ project 1
 is "$(grep compact "$work/said")" '' 'below the mark, nothing is compacted'
 
 # --- what must stay: a branch whose last entries are those of failed deploys, and the moves of a volume
-must plain source 1
-must on m1 branch source idle
+must_and_log plain source 1
+must_and_log on m1 branch source idle
 for n in $(seq 2 12); do
-	must plain idle "$n"
+	must_and_log plain idle "$n"
 done
 for n in $(seq 7); do
 	run plain idle 99 'exec: [/missing], retries: 1, interval: 100ms'
@@ -102,9 +102,9 @@ volumes: {rows: {}}
 services:
   db: {image: 'db:1', ready: {$quick}, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}
 END
-must on m1 deploy -f "$work/data.yaml"
+must_and_log on m1 deploy -f "$work/data.yaml"
 for n in $(seq 9); do
-	must on m1 migrate data/db --to "m$((n % 2 + 1))" --yes
+	must_and_log on m1 migrate data/db --to "m$((n % 2 + 1))" --yes
 done
 moves=$(on m1 volume show data/rows | grep 'move from')
 ok 'a volume has moved 8 times' test "$(echo "$moves" | wc -l)" -ge 8
@@ -136,21 +136,21 @@ is "$(on m1 volume show data/rows | grep 'move from')" "$moves" 'the evidence of
 
 # --- secrets that fill their stream before a deploy ends, or their quota
 for n in $(seq 20); do
-	must ada secret set shop/compose-env-web --file "$work/.env"
+	must_and_log ada secret set shop/compose-env-web --file "$work/.env"
 done
 ok 'a full stream makes room for a secret' says 'secret shop/.*store compacted .*PLOYZ_SECRETS'
 limit SECRETS 4096
-must on m1 ns policy shop secrets=100K
+must_and_log on m1 ns policy shop secrets=100K
 for n in $(seq 12); do
 	project "$n"
 done
 ok 'so does a full quota' says 'secret shop/.*store compacted .*quota'
 
 # --- a limit that is too small for what must stay
-must on m1 store compact --keep 15 --yes
+must_and_log on m1 store compact --keep 15 --yes
 limit MANIFESTS "$(info MANIFESTS 'int($s->{bytes} / 1024) + 64')"
 project 13
-like "$(cat "$work/out")" 'cannot make room in the store: PLOYZ_MANIFESTS is still nearly full.*store usage' \
+like "$(cat "$work/must.out")" 'cannot make room in the store: PLOYZ_MANIFESTS is still nearly full.*store usage' \
 	'a deploy that cannot make room succeeds, and says so'
 run on m1 store compact --yes
 like "$code $err" '^0 .*PLOYZ_MANIFESTS is still nearly full.*smaller --keep' 'so does a manual compaction'
@@ -166,14 +166,14 @@ is "$(on m1 volume show data/rows | grep 'move from')" "$moves" 'the evidence of
 limit INTENT 4096
 limit MANIFESTS 4096
 subject=ployz.v1.intent.namespace.idle
-must as_leased last PLOYZ_INTENT $subject
-older=$(sed -n 's/,"earlier":\[[^]]*\]//p' "$work/out")
+must_and_log as_leased last PLOYZ_INTENT $subject
+older=$(sed -n 's/,"earlier":\[[^]]*\]//p' "$work/must.out")
 for n in $(seq 16); do
-	must as_leased append $subject "$older" any
+	must_and_log as_leased append $subject "$older" any
 done
 limit INTENT "$(info INTENT 'int($s->{bytes} / 1024) + 12')"
 project 14
-like "$(cat "$work/out")" 'PLOYZ_INTENT (was|is still) nearly full' 'a log with such entries is compacted'
+like "$(cat "$work/must.out")" 'PLOYZ_INTENT (was|is still) nearly full' 'a log with such entries is compacted'
 limit INTENT 4096
 ok 'idle rolls back by 10 revisions' on m1 rollback idle --to 13 --yes
 done_testing

@@ -46,13 +46,13 @@ works_in() { # works_in GENERATION
 lab_store='' host=m3 store=m3 cluster_dir=$lab/m3
 lab_start 3 --engine "$work/engine"
 echo planted >"$work/value"
-must m3 secret set shop/db --file "$work/value"
+should_on m3 secret set shop/db --file "$work/value"
 # Adds enough data for a snapshot and the records to have several chunks.
 head -c 60000 /dev/urandom >"$work/large"
 for name in a b c d e f; do
-	must m3 secret set "shop/$name" --file "$work/large"
+	should_on m3 secret set "shop/$name" --file "$work/large"
 done
-must m3 operator add former --cluster --file "$work/former.conf"
+should_on m3 operator add former --cluster --file "$work/former.conf"
 grep '^network' "$lab/m3/run/operator.conf" >>"$work/former.conf"
 next_deploy m3
 
@@ -61,10 +61,10 @@ manifest_next "$work/held.yaml"
 on m3 deploy -f "$work/held.yaml" >"$work/held.out" 2>&1 </dev/null &
 deploying=$!
 within 20 lease_is_held shop || wrong 'the deploy holds no lease'
-must m2 backup "$file" --to "$public"
+should_on m2 backup "$file" --to "$public"
 rm "$work/hold/shop.commit"
 wait $deploying || wrong "the deploy fails: $(cat "$work/held.out")"
-must m2 backup show "$file" --key "$key"
+should_on m2 backup show "$file" --key "$key"
 printed '^backup of cluster dev, generation 2, made on m2 '
 printed '^bus = '
 ! grep -q 'ployz\.v1' "$file" || wrong 'the backup has plain text'
@@ -83,8 +83,8 @@ refuses 2 'it is damaged' m2 restore "$work/altered" --key "$key" --yes
 refuses 6 'it has a quorum' m2 restore "$file" --key "$key" --yes
 result 'wrong keys, damaged files, a narrow scope and a store with a quorum are refused'
 
-must m3 operator rm former
-must m3 quorum set 1 --with m1
+should_on m3 operator rm former
+should_on m3 quorum set 1 --with m1
 within 30 mirrors_follow 3 || wrong 'the mirrors do not follow the migration'
 fault kill m1
 members='m2 m3'
@@ -92,7 +92,7 @@ eventually m2 restore "$file" --key "$key" --yes
 printed 'is newer than the backup'
 expect_revision 1
 refuses 6 'operator former does not exist' m3 --context "$work/former.conf" lease ls
-must m3 machine rm m1 --force --yes
+should_on m3 machine rm m1 --force --yes
 dismisses=yes
 works_in 4
 dismisses=
@@ -128,10 +128,10 @@ rm "$work/hold/_cluster.decide"
 within 30 mirrors_follow 1 || wrong 'the empty store does not return'
 result 'a restore that is interrupted before its decision changes nothing'
 
-must m1 restore "$file" --key "$key" --yes
+should_on m1 restore "$file" --key "$key" --yes
 expect_revision 1
 works_in $generation
-must m1 backup "$file.2" --to "$public"
+should_on m1 backup "$file.2" --to "$public"
 result 'a new machine takes the backup, and deploys with its secret'
 
 refuses 6 'another cluster named dev, and this cluster is not empty' m1 restore "$file" --key "$key" --yes

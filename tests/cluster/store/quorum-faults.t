@@ -26,7 +26,7 @@ lab_of= adjective=
 open_lab() {
 	[ "$lab_of" != "$1" ] || return 0
 	quorum_lab "$1" m1
-	must m1 quorum replace m1 --with m2
+	should_on m1 quorum replace m1 --with m2
 	lab_of=$1
 }
 # prepare MACHINES STORES
@@ -34,7 +34,7 @@ prepare() {
 	open_lab "$1"
 	candidates=$(others m1 | sed 's/m[0-9]/--with &/g')
 	# shellcheck disable=SC2086 # a list of options
-	must m1 quorum set "$2" $candidates
+	should_on m1 quorum set "$2" $candidates
 	on m1 quorum show >"$work/shown" 2>&1
 	grep -q '^the store runs on m[0-9]' "$work/shown" || wrong "quorum show names no store: $(cat "$work/shown")"
 	case_begin
@@ -86,7 +86,7 @@ interrupt() {
 # --- the kinds of case; each takes STEP FAULT STORE
 
 # The first store is the leader. The deploy must finish by itself.
-deploy() {
+deploying() {
 	prepare 4 3
 	victim=$(leader)
 	# shellcheck disable=SC2046 # a list of names
@@ -112,7 +112,7 @@ join() {
 	victim=$(nth "$3" $(seats)) issuer=$(nth 1 $(seats))
 	# shellcheck disable=SC2046
 	[ "$1 $3" != 'invited 1' ] || issuer=$(nth 2 $(seats))
-	must m1 machine rm --force --yes "$joining"
+	should_on m1 machine rm --force --yes "$joining"
 	: >"$PLOYZ_FAILPOINT/bus-$joining"
 	reinstall "$joining"
 	token=$(on "$issuer" machine invite 2>/dev/null)
@@ -320,13 +320,13 @@ matrix() {
 
 cases() {
 	case ${FAULTS-}:$version in
-	:"$oldest") echo growth/decide/power/1 deploy/commit/kill/1 unelected ;;
+	:"$oldest") echo growth/decide/power/1 deploying/commit/kill/1 unelected ;;
 	:*) echo newcomer/remove removal/remove/kill/3 ;;
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
 		matrix shrinking "$SHRINKING" 3 kill pause cut power
 		printf '%s\n' unflushed/flush overtaken/switch
-		matrix deploy "$DEPLOY" 3 kill pause cut
+		matrix deploying "$DEPLOY" 3 kill pause cut
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut

@@ -8,14 +8,14 @@
 . tests/lib/quorum.sh
 
 remove() { # remove THROUGH MACHINE
-	must "$1" machine rm --force --yes "$2"
+	should_on "$1" machine rm --force --yes "$2"
 	members=$(others "$2")
 }
 
 down_and_up() {
 	quorum_lab 6 m6
 	case_begin
-	must m6 quorum set 5
+	should_on m6 quorum set 5
 	remove m1 m1
 	expect_seats m2 m3 m4 m5 m6
 	case_end 'the founder removes itself from five stores' || return
@@ -86,7 +86,7 @@ has_no_quorum() {
 }
 minority() {
 	quorum_lab 3 m1
-	must m1 quorum set 3
+	should_on m1 quorum set 3
 	case_begin
 	refuses 6 'it has a quorum' m1 recover --yes
 	fault cut m1 m2
@@ -105,7 +105,7 @@ minority() {
 
 away() {
 	quorum_lab 5 m4
-	must m4 quorum set 3 --with m2 --with m3
+	should_on m4 quorum set 3 --with m2 --with m3
 	case_begin
 	fault kill m5
 	fault kill m2
@@ -113,7 +113,7 @@ away() {
 	members=$(others m2)
 	written=$(counted acked m2)
 	fault start m2
-	must m4 quorum set 1 --with m4
+	should_on m4 quorum set 1 --with m4
 	remove m4 m1
 	remove m4 m3
 	fault start m5
@@ -143,19 +143,19 @@ mirrors() {
 	case_begin
 	within 60 mirror_beyond m4 "$(sequence)"
 	fault cut m1 m4
-	must m1 region set kept compute
+	should_on m1 region set kept compute
 	within 60 mirror_beyond m3 "$(sequence)"
 	fault cut m1 m3
-	must m1 region set dropped compute
+	should_on m1 region set dropped compute
 	within 60 mirror_beyond m2 "$(($(sequence) + 10))"
 	fault kill m2
 	fault kill m1
 	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries available on m3: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
 	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status -v
-	must m4 recover --yes
+	should_on m4 recover --yes
 	[ "$(grep -o 'machine rm --force m[0-9]' "$work/must.out" | sed 's/.* //' | sort | xargs)" = 'm1 m2' ] ||
 		wrong "recover does not suggest removing exactly the lost machines: $(cat "$work/must.out")"
-	must m4 machine inspect m1
+	should_on m4 machine inspect m1
 	! grep -q '^store ' "$work/must.out" || wrong 'machine inspect shows the lost store'
 	fault heal
 	fault start m2
@@ -178,10 +178,10 @@ older_mirrors() {
 	mkdir -p "$work/older"
 	(cd "$streams" && cp -a "$@" "$work/older")
 	echo value >"$work/value"
-	must m3 secret set shop/db --file "$work/value"
+	should_on m3 secret set shop/db --file "$work/value"
 	manifest_next "$work/mid.yaml"
 	echo '    env: {PASSWORD: {secret: db}}' >>"$work/mid.yaml"
-	must m3 deploy -f "$work/mid.yaml"
+	should_on m3 deploy -f "$work/mid.yaml"
 	case_begin
 	within 60 mirror_beyond m2 "$(sequence)"
 	for member in m1 m2; do
@@ -196,7 +196,7 @@ older_mirrors() {
 	expect_seats m2
 	dismisses=yes
 	becomes_whole 45
-	must m3 secret set shop/db --file "$work/value"
+	should_on m3 secret set shop/db --file "$work/value"
 	grep -q "version $next_version stored" "$work/must.out" || wrong "the secret has another version: $(cat "$work/must.out")"
 	case_end "a recovery loses the last entries of $*, and traffic continues" may-lose
 }
@@ -240,7 +240,7 @@ lose_ends() {
 first_entries() { # first_entries [large]
 	quorum_lab 4 m4
 	[ -z "${1-}" ] || fill_store
-	must m4 quorum set 3 --with m2 --with m3
+	should_on m4 quorum set 3 --with m2 --with m3
 	victim=$(awk '$1 == "PLOYZ_SECRETS" { print $3 }' "$work/must.out")
 	# A large migration always loads the streams into the coordinator's store.
 	[ -z "${1-}" ] || victim=m1
@@ -257,7 +257,7 @@ disks() {
 	disk=$lab/m2/state/store
 	mkdir -p "$disk"
 	inside m2 mount -t tmpfs -o size=2g tmpfs "$disk"
-	must m4 quorum set 3 --with m2 --with m3
+	should_on m4 quorum set 3 --with m2 --with m3
 	case_begin
 	inside m2 mount -o remount,size=16m "$disk"
 	inside m2 dd if=/dev/zero of="$disk/filler" bs=4k 2>/dev/null
@@ -298,7 +298,7 @@ large() {
 	quorum_lab 3 m3
 	fill_store
 	case_begin
-	must m3 quorum set 3
+	should_on m3 quorum set 3
 	grep -q 'restart the new stores' "$work/must.out" || wrong "the stores were not restarted: $(cat "$work/must.out")"
 	[ "$(cat "$lab"/m?/run/store/store.conf | grep -c 'sync_interval: always')" -eq 3 ] || wrong 'a store does not sync'
 	case_end 'a large store is copied without syncs, and syncs afterwards' || return
@@ -329,7 +329,7 @@ to_single_store() {
 # replaced must not count for the majority.
 replaced() {
 	quorum_lab 6 m6
-	must m6 quorum set 3 --with m2 --with m3
+	should_on m6 quorum set 3 --with m2 --with m3
 	case_begin
 	victim=$(leader) new=m4
 	for old in $(seats | sed "s/$victim//"); do
@@ -339,7 +339,7 @@ replaced() {
 	fault cut "$victim"
 	within 60 counts_beyond m6 $(($(counted acked m6) + 30)) || wrong 'the new stores take no entries'
 	manifest_next "$work/mid.yaml"
-	must m6 deploy -f "$work/mid.yaml"
+	should_on m6 deploy -f "$work/mid.yaml"
 	fault heal
 	case_end 'two new stores are a majority without the third' || return
 
@@ -356,7 +356,7 @@ replaced() {
 # Two meshd processes claim subnets at the same time. `case_end` checks that both machines are active.
 two_issuers() {
 	quorum_lab 5 m1
-	must m1 quorum set 3 --with m2 --with m3
+	should_on m1 quorum set 3 --with m2 --with m3
 	for new in m4 m5; do
 		remove m1 $new
 		reinstall $new
@@ -378,7 +378,7 @@ two_issuers() {
 upgrade() {
 	newer=$(nats_version newer) || { skip 'an upgrade of nats-server' 'there is no newer nats-server' && return; }
 	quorum_lab 4 m4
-	must m4 quorum set 3 --with m2 --with m3
+	should_on m4 quorum set 3 --with m2 --with m3
 	eventually m4 upgrade plan
 	for upgraded in $(grep -o '^m[0-9]' "$work/must.out"); do
 		[ "$upgraded" = m4 ] || eventually m4 quorum step-down "$upgraded"
@@ -395,7 +395,7 @@ upgrade() {
 	done
 	case_begin
 	refuses 6 "has nats-server $newer, but its store still runs $oldest" m4 quorum replace m2 --force
-	must m4 quorum set 1
+	should_on m4 quorum set 1
 	eventually m4 quorum set 3 --with m1 --with m2 --with m3
 	case_end "the stores get nats-server $newer"
 }

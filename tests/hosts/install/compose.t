@@ -90,7 +90,7 @@ volumes: {db_data: {}}
 END
 echo 'services: {web: {command: [/bin/busybox, sh, -c, "echo wrong >/data/rows; busybox sleep 2; exit 1"]}}' >"$home/broken.yaml"
 echo 'services: {web: {healthcheck: {test: [CMD, /bin/busybox, "false"], start_period: 10m}}}' >"$home/endless.yaml"
-must 'Compose runs the project' compose up -d
+ok_or_bail 'Compose runs the project' compose up -d
 begin=$(date +%s%3N)
 { compose down && compose up -d && within 60 rows data; } >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 restart_ms=$(($(date +%s%3N) - begin))
@@ -98,7 +98,7 @@ tar -c -C "$work/image" bin | on m1 docker import - shop:1 >"$work/out" || bail 
 visit >>"$work/accepted" &
 end_later $!
 
-must 'init accepts the busy port' ctl init prod ssh://root@m1
+ok_or_bail 'init accepts the busy port' ctl init prod ssh://root@m1
 ok '  and the site stays' takes_rows
 ok '  without a problem' within 60 ctl doctor || diag "$(ctl doctor 2>&1)"
 run ctl plan
@@ -115,7 +115,7 @@ is "$(lost_rows) $(on m1 docker volume ls --quiet | grep -c '^ployz')" '0 0' '  
 ctl deploy --take-over -f compose.yaml -f endless.yaml >"$work/endless" 2>&1 &
 end_later $!
 ok 'a deploy has stopped the project' within 120 grep -q 'web/0 starting' "$work/endless" || diag "$(cat "$work/endless")"
-must '  when the server reboots' lab_reboot m1
+ok_or_bail '  when the server reboots' lab_reboot m1
 ok '  and Compose takes more rows, without a client' takes_rows || diag "$(ctl doctor 2>&1)"
 ok '  in all its containers' originals_run 2
 
@@ -132,7 +132,7 @@ is "$(on m1 sh -c 'docker ps --quiet | xargs docker inspect --format {{.Image}}'
 on m1 docker tag "$(cat "$work/image.id")" shop:1
 ok '  the next plan changes nothing' ctl plan
 ok 'protect' ctl protect --yes
-must 'the server reboots' lab_reboot m1
+ok_or_bail 'the server reboots' lab_reboot m1
 ok '  and the site takes rows' takes_rows
 ok '  without the originals' originals_run 0
 
@@ -140,7 +140,7 @@ ok 'the namespace is removed' on m1 ployzctl ns rm shop --yes
 run on m1 ployzctl uninit --yes
 exits 0 'and so is the cluster'
 live=$err
-must 'Compose creates its containers' compose create --force-recreate
+ok_or_bail 'Compose creates its containers' compose create --force-recreate
 for place in $PLACES; do
 	volume=$(echo "$live" | grep -v cache | awk "/live data of volume shop.*$place/ { print \$1 }")
 	from=$(on m1 docker volume inspect --format '{{.Mountpoint}}' "$volume") &&
@@ -148,7 +148,7 @@ for place in $PLACES; do
 		bail "cannot find the data of /$place: $live"
 	ok "  /$place is copied back" on m1 rsync -aHAX --numeric-ids --delete "${from:?}/" "${to:?}/"
 done
-must 'Compose starts the project' compose up -d
+ok_or_bail 'Compose starts the project' compose up -d
 ok '  which takes rows' takes_rows
 is "$(lost_rows)" 0 '  and has all earlier ones'
 done_testing

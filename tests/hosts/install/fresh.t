@@ -160,8 +160,8 @@ for machine in $MEMBERS; do
 	ok "  and has waited for apt on $machine" on "$machine" test -e /run/apt-waited
 done
 like "$err" '^admin@m1: another program is using apt; waiting' '  which it says'
-must 'acme set' counted acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca ca.pem
-must 'deploy' counted deploy -f compose.yaml
+ok_or_bail 'acme set' counted acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca ca.pem
+ok_or_bail 'deploy' counted deploy -f compose.yaml
 is "$(status_from 10.9.0.1 /)" 200 'HTTPS answers' && lab_count commands "$(wc -l <"$work/commands")"
 
 systems=0
@@ -199,7 +199,7 @@ ok 'risk names a host that resolves to a floating address' within 60 \
 	eval 'ctl risk m2 2>&1 | grep "host shop.example resolves to machine .*(10.9.0.202)"'
 on m3 systemctl --quiet stop ployz-store
 ok 'a store that stops is an error in the journal' within 60 eval 'journal_errors m1 | grep "connect to route"'
-must 'a machine reboots' lab_reboot m3
+ok_or_bail 'a machine reboots' lab_reboot m3
 ok '  and serves, although it has no IPv6 address now' within 120 eval '[ "$(status_from 10.9.0.3 /)" = 200 ]'
 
 is "$(grep -c '^# ssh://.* is machine [a-z]' "$home/.config/ployz/shop.conf")" 3 'the context knows the machine of each host'

@@ -6,10 +6,6 @@
 
 CLIENT=/home/ann/client
 
-must() { # must NAME COMMAND…: like `ok`, for a command without which the later steps mean nothing.
-	ok "$@" || bail "cannot continue after: $1"
-}
-
 # server MACHINE RELEASE: boots a machine without Ployz and without its dependencies.
 server() {
 	lab_tree=$(tests/setup/tree server "$2") || bail "cannot make the tree of Debian $2"

@@ -60,7 +60,7 @@ done
 name shop.example fd09::1 m4
 lab_install m1
 lab_image m1
-must 'the release creates a cluster' on m1 sh -c 'ployzctl init shop && ployzctl machine add m2 m3'
+ok_or_bail 'the release creates a cluster' on m1 sh -c 'ployzctl init shop && ployzctl machine add m2 m3'
 sed -i '/^gateway-ipv6/d' "$(lab_root m1)/etc/ployz/ployz.conf" && on m1 systemctl restart ployz-routed ployz-gateway
 older=$(versions m1 m2 m3)
 cat >"$(lab_root m1)/root/shop.yaml" <<'END'
@@ -75,8 +75,8 @@ services:
     ready: {http: {port: http, path: /health}, interval: 200ms}
     stop_grace: 1s
 END
-must 'and deploys' on m1 ployzctl deploy -f /root/shop.yaml
-must 'the client adds a context' ctl context add shop ssh://root@m1 --ssh-option StrictHostKeyChecking=accept-new
+ok_or_bail 'and deploys' on m1 ployzctl deploy -f /root/shop.yaml
+ok_or_bail 'the client adds a context' ctl context add shop ssh://root@m1 --ssh-option StrictHostKeyChecking=accept-new
 ctl context use shop >/dev/null
 
 # --- a machine with the new package joins the release
@@ -85,10 +85,10 @@ ann sh -c 'echo StrictHostKeyChecking accept-new >.ssh/config'
 lab_machine m6
 account m6 root
 cp "$home"/client/ployz_*.deb "$(lab_root m6)/root/new.deb"
-must 'm6 installs the new package' lab_apt m6 install /root/new.deb
+ok_or_bail 'm6 installs the new package' lab_apt m6 install /root/new.deb
 like "$(on m6 /usr/lib/ployz/nats/nats-server --version)" "v$(carried nats-server)\$" '  and has the newer nats-server'
 on m6 ln -s /bin/false /usr/local/sbin/nats-server
-must '  it joins with a token' on m6 ployzctl join "$(on m1 ployzctl machine invite 2>/dev/null)"
+ok_or_bail '  it joins with a token' on m6 ployzctl join "$(on m1 ployzctl machine invite 2>/dev/null)"
 is "$(versions m6)" "$(carried nats-server-2.10)" "  and takes the cluster's series from the package"
 
 # --- the upgrade
@@ -130,7 +130,7 @@ is "$(versions m5)" "$older" "  and runs the cluster's nats-server"
 
 newer=$(carried nats-server)
 ALL='m1 m2=root@m2 m3=root@m3 m5 m6=root@m6'
-must 'a secret' on m1 sh -c 'echo kept | ployzctl secret set shop/old'
+ok_or_bail 'a secret' on m1 sh -c 'echo kept | ployzctl secret set shop/old'
 before=$(instances)
 ok 'doctor has no problem' within 60 ctl doctor
 like "$(ctl doctor | grep -A 1 '^note: nats-server 2.10 ')" 'run `ployzctl upgrade run --nats-server`' '  and offers the change'
@@ -162,8 +162,8 @@ is "$(ctl upgrade run --nats-server $ALL 2>/dev/null | grep -c 'up to date$')" 5
 
 for machine in $MEMBERS; do
 	cp "$lab/ployz.deb" "$(lab_root "$machine")/root/old.deb"
-	must "$machine takes the older package" lab_apt "$machine" install --allow-downgrades /root/old.deb
-	must '  and the quorum is whole' within 60 on "$machine" ployzctl quorum show
+	ok_or_bail "$machine takes the older package" lab_apt "$machine" install --allow-downgrades /root/old.deb
+	ok_or_bail '  and the quorum is whole' within 60 on "$machine" ployzctl quorum show
 	is "$(lab_failed "$machine")" '' '  no unit has failed'
 	is "$(status_from "10.9.0.${machine#m}")" 200 '  its gateway serves'
 	is "$(versions "$machine")" "$newer" '  and it keeps its nats-server'

@@ -16,8 +16,8 @@ await() {
 
 # --- the cluster
 
-# deploy [REPLICAS]
-deploy() {
+# deploy_shop [REPLICAS]
+deploy_shop() {
 	cat >/root/shop.yaml <<-END
 	namespace: shop
 	services:
@@ -41,13 +41,13 @@ set_up() {
 	mkdir -p /var/lib/ployz
 	mount -t tmpfs -o size=8G,nr_inodes=2000,mode=755 state /var/lib/ployz
 	ployzctl init faults
-	deploy
+	deploy_shop
 }
 
 busy() {
 	systemd-run --quiet --collect --unit=stranger sh -c 'for _ in $(seq $(nproc)); do sha256sum /dev/zero & done; wait'
-	deploy 8
-	deploy
+	deploy_shop 8
+	deploy_shop
 	dismiss
 }
 
@@ -135,7 +135,7 @@ replace_network() {
 remove_network() {
 	"$ENGINE" network rm ployz
 	await "$ENGINE" network inspect ployz
-	deploy
+	deploy_shop
 }
 
 # --- files

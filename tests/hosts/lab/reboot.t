@@ -6,7 +6,7 @@
 . tests/lib/fixture.sh
 . tests/hosts/lab/lab.sh
 
-deploy() { # deploy NAMESPACE KEYS
+deploy_web() { # deploy_web NAMESPACE KEYS
 	on m1 ployzctl deploy -f - <<-END
 	namespace: $1
 	services:
@@ -46,8 +46,8 @@ ok 'a cluster of three' on m1 sh -c 'ployzctl init shop && ployzctl machine add 
 alerts=$(lab_root m1)/root/alerts
 cp tests/lib/listener "$(lab_root m1)/root/" && : >"$alerts"
 on m1 systemd-run --quiet /root/listener 10.9.0.1:9000 /root/alerts
-ok 'a site has three replicas' deploy site 'replicas: 3'
-ok 'another one is bound to m3' deploy bound 'placement: {machines: [m3]}'
+ok 'a site has three replicas' deploy_web site 'replicas: 3'
+ok 'another one is bound to m3' deploy_web bound 'placement: {machines: [m3]}'
 ok 'the cluster is protected' on m1 ployzctl protect --yes --webhook http://10.9.0.1:9000/hook
 ok 'the list names live-restore' lists_docker
 on m3 sh -c 'echo "{\"live-restore\": true}" >/etc/docker/daemon.json && systemctl reload docker'

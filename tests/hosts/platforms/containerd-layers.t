@@ -20,15 +20,15 @@ m1_docker() {
 # pull NAME: publishes an image with two layers, and lets m1 pull it.
 pull() {
 	registry_publish "$1" 1 "$1" "$ARCHITECTURE"
-	must m1_docker pull "$registry/$1:1"
+	should m1_docker pull "$registry/$1:1"
 }
 
 # is_copied NAME: m2 runs the image, although the registry is gone.
 is_copied() {
 	web "$1" "$registry/$1:1" 'm1, m2'
-	must ctl deploy -f "$work/$1.yaml"
+	should ctl deploy -f "$work/$1.yaml"
 	prints 'from machine m1'
-	must fetch m2 "$1.test" /file/www/version
+	should fetch m2 "$1.test" /file/www/version
 	prints "^$1 "
 }
 
@@ -39,7 +39,7 @@ load_base() {
 		"$ARCHITECTURE" "$(digest_of "$registry_base")" >"$work/config"
 	printf '[{"Config":"config","RepoTags":["localhost/%s:1"],"Layers":["base.tar"]}]' "$1" >"$work/manifest.json"
 	tar -C "$work" -cf "$work/load.tar" config manifest.json base.tar
-	must m1_docker load -i "$work/load.tar"
+	should m1_docker load -i "$work/load.tar"
 }
 
 hosts_start 'containerd docker'
@@ -66,8 +66,8 @@ within 90 engine_answers "unix://$station" || bail "the workstation's engine doe
 registry_start "$registry"
 printf 'FROM %s/packed:1\nCOPY Dockerfile /\n' "$registry" >"$work/app/Dockerfile"
 echo '{name: shop, services: {web: {build: ., command: [/bin/testsvc], x-ployz: {placement: {machines: [m2]}}}}}' >"$work/app/compose.yaml"
-must on m2 operator add ci --namespaces shop --file "$work/ci.conf"
-must env -C "$work/app" DOCKER_HOST="unix://$station" DOCKER_BUILDKIT=0 ployzctl --context "$work/ci.conf" deploy
+should on m2 operator add ci --namespaces shop --file "$work/ci.conf"
+should env -C "$work/app" DOCKER_HOST="unix://$station" DOCKER_BUILDKIT=0 ployzctl --context "$work/ci.conf" deploy
 prints '^sent .* 3 of 3 layers'
 case_result 'a narrow key uploads a build with layers in zstd'
 done_testing

@@ -25,11 +25,6 @@ at() { # at MACHINE FUNCTION…: runs a function of tests/lib/engine.sh on that 
 	"$@"
 }
 
-# must COMMAND…: records a problem of the case unless the command succeeds. Its output is in $work/output.
-must() {
-	"$@" >"$work/output" 2>&1 </dev/null || wrong "$* ended with $?: $(cat "$work/output")"
-}
-
 refuses() { # refuses COMMAND…
 	! "$@" >"$work/output" 2>&1 </dev/null || wrong "$* succeeded: $(cat "$work/output")"
 }
@@ -39,7 +34,7 @@ prints() { # prints REGEX: the last command's output matches.
 }
 
 healthy() {
-	happens 40 ctl doctor || must ctl doctor
+	happens 40 ctl doctor || should ctl doctor
 }
 
 fetch() { # fetch MACHINE HOST [PATH]: asks the gateway of that machine.
@@ -59,7 +54,7 @@ web() {
 # changes_nothing FILE: whichever machine plans.
 changes_nothing() {
 	for member in $members; do
-		must on "$member" deploy -f "$1"
+		should on "$member" deploy -f "$1"
 		prints 'nothing to change$'
 	done
 }
@@ -67,30 +62,30 @@ changes_nothing() {
 # --- the cases
 
 example_session() {
-	must env DOCKER_HOST="unix://$lab/m1/run/docker.sock" examples/image
-	must ctl deploy -f examples/compose.yaml
-	must ctl ps hello
+	should env DOCKER_HOST="unix://$lab/m1/run/docker.sock" examples/image
+	should ctl deploy -f examples/compose.yaml
+	should ctl ps hello
 	[ "$(grep -c ' ready ' "$work/output")" = 4 ] || wrong "not all are ready: $(cat "$work/output")"
 	for member in $members $members; do
-		must fetch "$member" hello.localhost
+		should fetch "$member" hello.localhost
 		prints '^Greetings from '
 	done
 	healthy
 	case_result "$1: the example's session"
 	changes_nothing examples/compose.yaml
-	must ctl ns rm hello --yes
+	should ctl ns rm hello --yes
 	case_result "$1: an unchanged manifest changes nothing"
 }
 
 # Each machine builds an image, which a deploy copies to all others.
 copy_images() {
 	for builder in $members; do
-		must at "$builder" engine_image "localhost/from-$builder:1" "built on $builder"
+		should at "$builder" engine_image "localhost/from-$builder:1" "built on $builder"
 		web "from-$builder" "localhost/from-$builder:1" "$(others "$builder" | sed 's/ /, /g')"
-		must ctl deploy -f "$work/from-$builder.yaml"
+		should ctl deploy -f "$work/from-$builder.yaml"
 		prints "copying localhost/from-$builder:1 from machine $builder"
 		for member in $(others "$builder"); do
-			must fetch "$member" "from-$builder.test" /file/etc/version
+			should fetch "$member" "from-$builder.test" /file/etc/version
 			prints "built on $builder"
 		done
 		changes_nothing "$work/from-$builder.yaml"
@@ -115,9 +110,9 @@ move_volume() {
 }
 
 has_owner() {
-	must stat -c '%u:%g %a' "$(data_dir "$(live data)")"
+	should stat -c '%u:%g %a' "$(data_dir "$(live data)")"
 	prints '^1234:5678 750$'
-	must cat "$lab"/m?/log/agentd.log
+	should cat "$lab"/m?/log/agentd.log
 	! grep 'cannot check the owner' "$work/output" >&2 || wrong 'the owner was not read back'
 }
 

@@ -28,14 +28,14 @@ hosts_start 'podman-5 containerd arm64'
 registry_publish shop 1 one amd64 arm64
 first=$index
 web shop "$registry/shop:1" m1
-must ctl deploy -f "$work/shop.yaml"
-must ctl --json ns show shop
+should ctl deploy -f "$work/shop.yaml"
+should ctl --json ns show shop
 prints "shop@$first"
 case_result 'an image that Podman has pulled is identified by its index'
 
 registry_publish shop 1 two amd64 arm64
 web shop "$registry/shop:1" 'm1, m2, m3'
-must ctl deploy -f "$work/shop.yaml"
+should ctl deploy -f "$work/shop.yaml"
 runs shop 'one amd64' 'one arm64'
 case_result 'imitated arm64: each machine gets its variant of that index, although the tag has moved'
 
@@ -43,18 +43,18 @@ changes_nothing "$work/shop.yaml"
 case_result 'imitated arm64: an unchanged manifest changes nothing'
 
 web shop "$registry/shop:1" 'm1, m2, m3' 'pull: always'
-must ctl deploy -f "$work/shop.yaml"
+should ctl deploy -f "$work/shop.yaml"
 runs shop 'two amd64' 'two arm64'
 registry_publish other 1 other amd64 arm64
 web other "$registry/other:1" m1
-must ctl deploy -f "$work/other.yaml"
+should ctl deploy -f "$work/other.yaml"
 end_pid "$registry_pid"
-must ctl rollback shop --yes
+should ctl rollback shop --yes
 runs shop 'one amd64' 'one arm64'
 case_result 'imitated arm64: a rollback without the registry returns each machine to its own variant'
 
 web other "$registry/other:1" 'm1, m2'
-must ctl deploy -f "$work/other.yaml"
+should ctl deploy -f "$work/other.yaml"
 runs other 'other amd64'
 web other "$registry/other:1" 'm1, m2, m3'
 refuses ctl deploy -f "$work/other.yaml"
@@ -63,13 +63,13 @@ case_result 'imitated arm64: without the registry, an image is copied only withi
 
 printf 'frontend busy\n mode http\n timeout client 5s\n bind %s\n http-request return status 429\n' "$registry" >"$work/busy.cfg"
 start "$work/busy.log" haproxy -db -f "$work/busy.cfg"
-must within 30 listens "$registry"
+should within 30 listens "$registry"
 web shop "$registry/shop:1" 'm1, m2, m3' 'pull: always'
 refuses ctl deploy -f "$work/shop.yaml"
 runs shop 'one amd64' 'one arm64'
 case_result 'imitated arm64: a registry that answers 429 changes no image'
 
-must at m2 engine_image localhost/own:1
+should at m2 engine_image localhost/own:1
 web own localhost/own:1 m3
 refuses ctl deploy -f "$work/own.yaml"
 prints 'amd64.*arm64|arm64.*amd64'

@@ -16,6 +16,6 @@ every_case 'imitated Docker 29'
 
 web slash localhost/from-m1:1 m1 'mounts: [{volume: data, target: /data/}]'
 echo 'volumes: {data: {owner: "1234:5678"}}' >>"$work/slash.yaml"
-must ctl deploy -f "$work/slash.yaml"
+should ctl deploy -f "$work/slash.yaml"
 case_result 'imitated Docker 29: a volume whose target ends in a slash gets its owner'
 done_testing

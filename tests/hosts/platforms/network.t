@@ -28,7 +28,7 @@ cured() {
 	done
 	ctl --json doctor | grep 'a firewall drops' | sed 's/.*run `\([^`]*\)`.*/\1/' >"$work/commands"
 	while read -r command; do
-		must inside "$cured_machine" sh -c "$command"
+		should inside "$cured_machine" sh -c "$command"
 	done <"$work/commands"
 	healthy
 }
@@ -39,17 +39,17 @@ filter() { # filter MACHINE HOOK RULES
 }
 
 hosts_start 'docker docker'
-must at m1 engine_image localhost/web:1
+should at m1 engine_image localhost/web:1
 web near localhost/web:1 m1 '' '{tcp: {port: http, listen: 18090}}'
 web far localhost/web:1 m2 'reachable_from: [near]'
-must ctl deploy -f "$work/near.yaml"
-must ctl deploy -f "$work/far.yaml"
+should ctl deploy -f "$work/near.yaml"
+should ctl deploy -f "$work/far.yaml"
 happens 10 calls m1 near "$(address m1):18090" || wrong 'the route is not reached'
 case_result "a container reaches a tcp route at its own machine's address"
 
 filter m2 input 'iif lo accept; ct state established,related accept; meta l4proto { 1, 58 } accept; udp dport 51820 accept; tcp dport 80 accept'
 cured m2 'the name lookups of containers' 'connections from other machines$'
-must calls m2 far web:8080
+should calls m2 far web:8080
 case_result 'doctor finds a filter that drops input, and its rules work'
 
 inside m2 nft delete table inet host
@@ -59,7 +59,7 @@ case_result 'doctor finds a filter that drops before routing'
 
 inside m2 nft delete table inet host
 filter m1 input 'iifname != ployz-mesh accept; meta l4proto 58 accept'
-happens 40 sh -c "ployzctl --dir $lab/m2 doctor | grep 'machine m1 answers echoes, but a firewall there'" || must on m2 doctor
+happens 40 sh -c "ployzctl --dir $lab/m2 doctor | grep 'machine m1 answers echoes, but a firewall there'" || should on m2 doctor
 inside m1 nft delete table inet host
 healthy
 case_result 'doctor names a filter that has cut a machine off from the bus'
@@ -67,20 +67,20 @@ case_result 'doctor names a filter that has cut a machine off from the bus'
 filter m2 forward 'ct state established,related accept'
 refuses calls m1 near web.far.ployz.internal:8080
 cured m2 'connections between containers' 'connections from other machines to containers'
-must calls m1 near web.far.ployz.internal:8080
+should calls m1 near web.far.ployz.internal:8080
 case_result 'doctor finds a filter that drops forwarded packets, and its rules work'
 
 inside m2 nft delete table inet host
 inside m2 nft 'table ip docker-bridges { chain filter-FORWARD { type filter hook forward priority 0;
 	iifname != ployz0 oifname ployz0 ct state new drop; }; }'
 happens 10 sh -c "nsenter -t $(boot_pid m2) -n nft list table ip docker-bridges | grep ployz:" || wrong 'agentd adds no rule'
-must calls m1 near web.far.ployz.internal:8080
+should calls m1 near web.far.ployz.internal:8080
 healthy
 case_result "imitated Docker 29: connections pass its nftables back end"
 
-must inside m2 sh -ec 'ip link add lan0 type veth; ip link set veth0 up; ip link set lan0 up; ip address add 10.0.0.5/8 dev lan0'
+should inside m2 sh -ec 'ip link add lan0 type veth; ip link set veth0 up; ip link set lan0 up; ip address add 10.0.0.5/8 dev lan0'
 happens 30 sh -c "ployzctl --dir $lab/m1 --json machine inspect m2 | grep 10.0.0.5" || wrong 'meshd has not seen the address'
-must fetch m2 near.test
+should fetch m2 near.test
 healthy
 inside m2 ip link delete lan0
 case_result 'a machine in 10.0.0.0/8 keeps its routes to containers'

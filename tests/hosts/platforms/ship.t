@@ -47,7 +47,7 @@ change() { # writes 1 MB that can be compressed
 	yes "version $version" | head -c 1000000 >"$app/code"
 }
 runs_change() { # runs_change NS
-	must ctl exec "$1/web" -- busybox head -n 1 /code
+	should ctl exec "$1/web" -- busybox head -n 1 /code
 	prints "^version $version\$"
 }
 sent_change() { # sent_change MACHINE
@@ -74,10 +74,10 @@ for kind in containerd podman-4 classic docker; do
 	workstation "$kind"
 	for machine in m1 m2 m3; do
 		project "$kind-$machine" "$machine"
-		must here on "$machine" deploy
+		should here on "$machine" deploy
 		prints "to machine $machine: 3 of 3 layers"
 		change
-		must here on "$machine" deploy
+		should here on "$machine" deploy
 		sent_change "$machine"
 		runs_change "$kind-$machine"
 		case_result "from $kind to $machine: only the changed layer is sent, compressed"
@@ -86,35 +86,35 @@ done
 
 project shop m2
 echo '  worker: {<<: *web, image: "worker:1"}' >>"$app/compose.yaml"
-must here on m2 deploy
+should here on m2 deploy
 once '^building service'
 once '^sent '
-must here docker image inspect worker:1
+should here docker image inspect worker:1
 case_result 'two services with one build are built and sent once'
 
-must here on m2 plan
+should here on m2 plan
 sed -i 's/COLOUR: red/COLOUR: blue/' "$app/compose.yaml"
 refuses here on m2 plan
 prints 'service web has other arguments'
 ! grep -q '~ digest' "$work/output" || wrong 'the plan shows a digest of the unbuilt image'
 prints 'replace +worker|worker.* replace'
-must here on m2 deploy
+should here on m2 deploy
 prints '0 of 3 layers'
-must here on m2 plan
+should here on m2 plan
 case_result 'a plan sees a changed argument until it is deployed'
 
 sed -i 's/^  web:/  api:/' "$app/compose.yaml"
-must here on m2 deploy
-must ctl ns manifest shop
+should here on m2 deploy
+should ctl ns manifest shop
 once 'image.*localhost/ployz/shop/web_[0-9a-f]+:'
 case_result 'a service keeps the name of an unchanged image'
 
 project far m3
-must here docker build -t localhost/far:1 .
+should here docker build -t localhost/far:1 .
 here docker save localhost/far:1 >"$work/far.tar"
-must docker -H "unix://$lab/m2/run/docker.sock" load -i "$work/far.tar"
+should docker -H "unix://$lab/m2/run/docker.sock" load -i "$work/far.tar"
 change
-must here on m1 deploy
+should here on m1 deploy
 sent_change m2
 runs_change far
 case_result 'a build goes to the machine that has its layers, and is copied from there'
@@ -123,16 +123,16 @@ ssh_prepare
 sshd_start m1 "$lab/m1/run/operator.conf" "$(address m1)"
 push() {
 	change
-	must here docker build -t "$1" .
-	must here ployzctl --context ssh://root@m1 image push "$1" --to m1
+	should here docker build -t "$1" .
+	should here ployzctl --context ssh://root@m1 image push "$1" --to m1
 }
 project pushed m1
-must here docker build -t localhost/pushed:0 .
+should here docker build -t localhost/pushed:0 .
 here docker save localhost/pushed:0 >"$work/pushed.tar"
-must docker -H "unix://$lab/m3/run/docker.sock" load -i "$work/pushed.tar"
+should docker -H "unix://$lab/m3/run/docker.sock" load -i "$work/pushed.tar"
 push pushed:1
 sent_change m1
-must at m1 engine_api GET /images/pushed:1/json
+should at m1 engine_api GET /images/pushed:1/json
 case_result 'a push takes layers from another machine'
 
 project pruned m1
@@ -144,7 +144,7 @@ prints '3 of 3 layers'
 case_result 'layers that are deleted after the question are sent after all'
 
 project cut m1
-must here docker build -t cut:1 .
+should here docker build -t cut:1 .
 cat >"$work/bin/ssh" <<END
 #!/bin/bash
 [[ \$* != *-G* ]] || exit 1
@@ -156,17 +156,17 @@ refuses here ployzctl --context ssh://root@m1 image push cut:1 --to m1
 grep -q 'asks to load image cut:1' "$lab/m1/log/agentd.log" || wrong "no upload has begun: $(cat "$work/output")"
 refuses at m1 engine_api GET /images/cut:1/json
 rm "$work/bin/ssh"
-must here env TERM=xterm script -qec 'ployzctl --context ssh://root@m1 image push cut:1 --to m1' /dev/null
+should here env TERM=xterm script -qec 'ployzctl --context ssh://root@m1 image push cut:1 --to m1' /dev/null
 prints 'sending \[=* +\] +[0-9]+ % of|loading \[=+\] 100 % of'
 prints '3 of 3 layers'
 case_result 'an interrupted upload leaves no image, and its repetition shows a bar on a terminal'
 
 project source m1
-must here on m1 deploy
-must ctl operator add ci --namespaces 'pr-*' --branch-from source --file "$work/ci.conf"
+should here on m1 deploy
+should ctl operator add ci --namespaces 'pr-*' --branch-from source --file "$work/ci.conf"
 job() {
 	change
-	must here ployzctl --context "$work/ci.conf" "$@"
+	should here ployzctl --context "$work/ci.conf" "$@"
 }
 job deploy --namespace pr-1
 prints '3 of 3 layers'

@@ -37,16 +37,16 @@ prints "cannot use endpoint 'example.test'"
 refuses on m1 machine endpoint m9 192.0.2.9
 prints 'no machine of the mesh has this name'
 for member in m2 m3; do
-	must on m1 machine endpoint "$member" "192.0.2.${member#m}"
+	should on m1 machine endpoint "$member" "192.0.2.${member#m}"
 	prints "^machine $member answers at 192.0.2.${member#m}:51820\$"
 done
-happens 120 on m2 machine rtt || must on m2 machine rtt
+happens 120 on m2 machine rtt || should on m2 machine rtt
 healthy
 case_result '`machine endpoint` joins machines that all have new addresses'
 
-must secret m1 shop/kept
+should secret m1 shop/kept
 happens 30 grep -rqa shop.kept "$lab/m3/state/bus" || wrong 'the mirror of m3 lacks the secret'
-must ctl store dismiss
+should ctl store dismiss
 prints '^no machine reports lost changes$'
 fault cut m3
 happens 60 secret m1 shop/lost || wrong 'the old store takes no write'
@@ -62,7 +62,7 @@ case_result 'a machine that leaves a generation reports the writes that are lost
 inside m1 sh -c 'kill -KILL $(cat "$1/run/meshd.pid")' sh "$lab/m1"
 happens 30 reports_loss || wrong "the report has not survived a restart: $(cat "$work/output")"
 happens 60 all_answer || wrong "$(cat "$work/answer")"
-must on m3 store dismiss
+should on m3 store dismiss
 prints '^secret shop/lost '
 refuses reports_loss
 case_result 'the report lasts until an operator dismisses it'

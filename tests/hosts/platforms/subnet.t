@@ -11,34 +11,34 @@ apart "$0"
 
 set_subnet() {
 	echo "subnet = $1.0.0/16" >>"$lab/m2/etc/ployz.conf"
-	must inside m2 kill "$(cat "$lab/m2/run/meshd.pid")"
-	must within 60 sh -c "ployzctl --dir $lab/m1 machine inspect m2 | grep -F $1."
+	should inside m2 kill "$(cat "$lab/m2/run/meshd.pid")"
+	should within 60 sh -c "ployzctl --dir $lab/m1 machine inspect m2 | grep -F $1."
 }
 
 serves_from() {
-	must within 90 ctl status
-	must ctl machine activate m2
-	must ctl rebalance
-	must ctl ps
+	should within 90 ctl status
+	should ctl machine activate m2
+	should ctl rebalance
+	should ctl ps
 	prints " m2  *ready .* $1\\."
-	must within 30 fetch m1 shop.test
+	should within 30 fetch m1 shop.test
 }
 
 hosts_start 'docker docker'
-must at m1 engine_image localhost/shop:1
+should at m1 engine_image localhost/shop:1
 web shop localhost/shop:1 'm1, m2'
-must ctl deploy -f "$work/shop.yaml"
-must ctl machine drain m2 --all --yes
+should ctl deploy -f "$work/shop.yaml"
+should ctl machine drain m2 --all --yes
 set_subnet 172.30
 serves_from 172.30
 case_result 'a drained machine changes its subnet'
 
 set_subnet 172.31
-must within 60 sh -c "ployzctl --dir $lab/m1 doctor | grep 'machine drain MACHINE --all'"
+should within 60 sh -c "ployzctl --dir $lab/m1 doctor | grep 'machine drain MACHINE --all'"
 web other localhost/shop:1 m2
 refuses ctl plan -f "$work/other.yaml"
 prints 'it cannot start containers'
-must ctl machine drain m2 --all --yes
+should ctl machine drain m2 --all --yes
 serves_from 172.31
 case_result 'with containers, it gets no slot until the drain that doctor advises'
 done_testing

@@ -10,21 +10,21 @@ apart "$0"
 . tests/hosts/platforms/hosts.sh
 
 write_lines() { # write_lines FIRST LAST
-	must ctl exec shop/web -- busybox sh -c "for i in \$(busybox seq $1 $2); do echo note-\$i; done >/proc/1/fd/1"
+	should ctl exec shop/web -- busybox sh -c "for i in \$(busybox seq $1 $2); do echo note-\$i; done >/proc/1/fd/1"
 }
 
 # shows NUMBERS OPTION…
 shows() {
 	expected=$(echo "$1" | xargs)
 	shift
-	must ctl logs shop "$@"
+	should ctl logs shop "$@"
 	[ "$(sed -n 's/.*note-//p' "$work/output" | xargs)" = "$expected" ] || wrong "logs $*: $(cat "$work/output")"
 }
 
 hosts_start containerd
-must at m1 engine_image localhost/web:1
+should at m1 engine_image localhost/web:1
 web shop localhost/web:1 m1
-must ctl deploy -f "$work/shop.yaml"
+should ctl deploy -f "$work/shop.yaml"
 write_lines 1 20
 start "$work/followed" ployzctl --dir "$lab/m1" logs shop --follow
 within 30 grep -q note-20 "$work/followed" || bail "the lines are not shown: $(cat "$work/followed")"
@@ -49,7 +49,7 @@ shows '40 41' --tail 2
 case_result 'the lines after the damage are shown, and the damage is reported'
 
 web shop localhost/web:1 m1 'env: {RELEASE: two}'
-must ctl deploy -f "$work/shop.yaml"
+should ctl deploy -f "$work/shop.yaml"
 shows "$(seq 20 && seq 22 42)" --since 10m
 prints 'cannot be read'
 case_result 'a deploy keeps them'

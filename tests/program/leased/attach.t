@@ -16,7 +16,7 @@ tell m2 'keep 0 CONSUMER\.(DURABLE\.)?CREATE\.KV_PLOYZ_LEASES'
 leased_start m2 "$relay_url"
 
 : >"$PLOYZ_FAILPOINT/shop.open"
-deploy m1 held ok:1 >"$work/out"
+ask_deploy m1 held ok:1 >"$work/out"
 within 30 grep -q 'deploy held: failpoint: waiting before phase open' "$work/leased-m1.log" || bail 'it is not held'
 like "$(ask m2 lease.list '{}')" 'cannot read the leases' 'a leased that cannot follow the leases'
 like "$(record m2 held)" '"phase":"unknown"' 'does not know whether a deploy is executed'

@@ -12,22 +12,22 @@ machine_start m1
 leased_start m1
 
 # A successful deploy.
-like "$(deploy m1 first ok:1)" '"ok":{"deploy":"first"' 'a deploy is accepted at once'
+like "$(ask_deploy m1 first ok:1)" '"ok":{"deploy":"first"' 'a deploy is accepted at once'
 ok 'and ends as done' within 30 ended m1 first done
 like "$(head_of)" '"revision":1,' 'its revision is the head'
 unlike "$(head_of)" '"open"' 'nothing is open'
 like "$(ask m1 lease.show '{"namespace":"shop"}')" '"state":"free","epoch":1' 'the lease is free, epoch 1'
-like "$(deploy m1 first ok:1)" '"phase":"done"' 'a repeated request is about the same deploy'
+like "$(ask_deploy m1 first ok:1)" '"phase":"done"' 'a repeated request is about the same deploy'
 first=$(head_of)
-deploy m1 noop ok:1 >"$work/out"
+ask_deploy m1 noop ok:1 >"$work/out"
 ok 'a deploy with nothing to change' within 30 ended m1 noop done
 is "$(head_of)" "$first" 'appends nothing'
 
 # A failure before the commit changes nothing.
-deploy m1 absent absent:1 >"$work/out"
+ask_deploy m1 absent absent:1 >"$work/out"
 ok 'an image that cannot be fetched' within 30 ended m1 absent failed
 like "$(record m1 absent)" 'cannot start service web on machine m1: cannot fetch image absent:1: no such image' 'is named, with the reason'
-deploy m1 broken fail:1 >"$work/out"
+ask_deploy m1 broken fail:1 >"$work/out"
 ok 'a candidate that fails' within 30 ended m1 broken failed
 like "$(record m1 broken)" 'cannot start service web, slot [01] on machine m1: it exited with code 1' 'fails the deploy, with its reason'
 like "$(head_of)" '"revision":1,' 'the old revision stays'
@@ -44,7 +44,7 @@ like "$(ask m1 sweep "{\"deploy\":\"x\",\"namespace\":\"shop\",\"operator\":\"$l
 # An id belongs to one namespace, also after leased has forgotten it.
 foreign='cannot use deploy first for namespace other: the deploy belongs to namespace shop'
 foreign_is_refused() { # foreign_is_refused WHEN
-	like "$(deploy m1 first ok:1 other)" "$foreign" "a deploy with another namespace's id is refused $1"
+	like "$(ask_deploy m1 first ok:1 other)" "$foreign" "a deploy with another namespace's id is refused $1"
 	like "$(ask m1 sweep '{"deploy":"first","namespace":"other"}')" "$foreign" '  a sweep'
 	like "$(ask m1 attach '{"deploy":"first","namespace":"other"}')" "$foreign" '  an attach'
 	like "$(ask m1 attach '{"deploy":"first","namespace":"shop"}')" '"phase":"done"' '  not one with its own'
@@ -59,9 +59,9 @@ ok 'a plan made from another state' within 30 ended m1 stale refused
 like "$(record m1 stale)" 'STALE.*namespace shop has changed since' 'is refused as stale'
 
 # One holder at a time.
-deploy m1 slow slow:1 >"$work/out"
+ask_deploy m1 slow slow:1 >"$work/out"
 within 30 grep -q 'deploy slow of namespace shop: starting' "$work/leased-m1.log"
-deploy m1 second ok:2 >"$work/out"
+ask_deploy m1 second ok:2 >"$work/out"
 ok 'a second deploy while one runs is refused' within 30 ended m1 second refused
 like "$(record m1 second)" 'LEASE_HELD.*slow@desk has held it for deploy slow on machine m1 since' 'naming the holder'
 like "$(ask m1 lease.list '{}')" '"state":"held"' 'the lease shows as held'
@@ -70,7 +70,7 @@ like "$(ask m1 lease.list '{}')" '"state":"held"' 'the lease shows as held'
 kill -9 "$leased_m1"
 within 30 gone "$leased_m1"
 leased_start m1
-deploy m1 after ok:3 >"$work/out"
+ask_deploy m1 after ok:3 >"$work/out"
 ok 'after kill -9 the next deploy succeeds at once' within 10 ended m1 after done
 like "$(record m1 slow)" '"phase":"failed"' 'the dead one is recorded as failed'
 unlike "$("$bus" "$bus_url" request ployz.v1.m1.agentd.list '{}')" '"deploy":"slow"' 'nothing of it is left'
@@ -79,13 +79,13 @@ like "$(head_of)" '"revision":2,' 'one head'
 # leased is frozen while another takes over, and cannot commit when it resumes.
 machine_start m2
 leased_start m2
-deploy m1 frozen slow:2 >"$work/out"
+ask_deploy m1 frozen slow:2 >"$work/out"
 within 30 grep -q 'deploy frozen of namespace shop: starting' "$work/leased-m1.log"
 kill -STOP "$leased_m1"
-deploy m2 other ok:4 >"$work/out"
+ask_deploy m2 other ok:4 >"$work/out"
 ok 'another machine is refused while it is held' within 30 ended m2 other refused
 like "$(ask m2 lease.break '{"namespace":"shop","operator":"boss@desk"}')" '"state":"free"' 'lease break frees it'
-deploy m2 forced ok:4 >"$work/out"
+ask_deploy m2 forced ok:4 >"$work/out"
 ok 'and another deploy goes through' within 30 ended m2 forced done
 kill -CONT "$leased_m1"
 ok 'the frozen one wakes and has lost' within 30 ended m1 frozen failed
@@ -93,15 +93,15 @@ like "$(record m1 frozen)" 'LEASE_LOST|FENCED' 'and says why'
 like "$(head_of)" '"revision":3,.*"deploy":"forced"' 'exactly one head: the other one'
 
 # A lease bucket that has lost its epochs: the holder raises its epoch above the head's.
-deploy m1 early ok:1 later >"$work/out"
+ask_deploy m1 early ok:1 later >"$work/out"
 ok 'a namespace of its own' within 30 ended m1 early done
 "$bus" "$bus_url" append ployz.v1.intent.namespace.later "$(head_of later | sed 's/"epoch":[0-9]*/"epoch":99/')" any >"$work/out"
-deploy m1 outdated ok:2 later >"$work/out"
+ask_deploy m1 outdated ok:2 later >"$work/out"
 ok 'a lease of an earlier epoch than the head' within 30 ended m1 outdated done
 like "$(head_of later)" '"revision":2,.*"epoch":100' 'is raised above it'
 
 # A candidate that exits after it was ready is not committed.
-deploy m1 died dies:1 later >"$work/out"
+ask_deploy m1 died dies:1 later >"$work/out"
 ok 'a candidate that ends between ready and commit' within 30 ended m1 died failed
 like "$(record m1 died)" 'cannot commit deploy died: service web .slot [01]. on machine m[12] was ready but is now failed: it exited with code 3' 'is found by the last query'
 like "$(head_of later)" '"revision":2,' 'and not committed'
@@ -113,7 +113,7 @@ like "$(head_of later)" '"revision":3,"deploy":"back","verb":"rollback".*"digest
 ask m1 rollback '{"deploy":"nowhere","namespace":"later","to":17}' >"$work/out"
 ok 'to a revision that never was' within 30 ended m1 nowhere refused
 like "$(record m1 nowhere)" 'cannot roll back namespace later to revision 17' 'is refused'
-deploy m1 waiting slow:9 later >"$work/out"
+ask_deploy m1 waiting slow:9 later >"$work/out"
 within 30 grep -q 'deploy waiting of namespace later: starting' "$work/leased-m1.log"
 like "$(ask m1 cancel '{"deploy":"waiting","namespace":"shop"}')" 'the deploy belongs to namespace later' "another namespace's deploy is not cancelled"
 like "$(ask m1 cancel '{"deploy":"waiting","operator":"boss@desk"}')" '"deploy":"waiting"' 'a deploy that waits is cancelled'
@@ -122,7 +122,7 @@ like "$(record m1 waiting)" 'was cancelled by boss@desk' 'naming who cancelled i
 like "$(ask m1 cancel '{"deploy":"back"}')" 'cannot cancel deploy back' 'one that has ended is not cancelled'
 
 # A lease that is broken during a rollout leaves the deploy open in the log; a sweep closes it.
-deploy m1 cut slow:9 later >"$work/out"
+ask_deploy m1 cut slow:9 later >"$work/out"
 within 30 grep -q 'deploy cut of namespace later: starting' "$work/leased-m1.log"
 ask m1 lease.break '{"namespace":"later","operator":"boss@desk"}' >"$work/out"
 ok 'a deploy whose lease is broken' within 30 ended m1 cut failed
@@ -139,12 +139,12 @@ undecodable() {
 }
 ok 'a lease that cannot be decoded is shown as such' within 30 undecodable
 like "$(ask m1 lease.list '{}')" '"error":"namespace is missing"' 'and listed'
-deploy m1 blocked ok:5 later >"$work/out"
+ask_deploy m1 blocked ok:5 later >"$work/out"
 ok 'a deploy' within 30 ended m1 blocked failed
 like "$(record m1 blocked)" 'cannot be decoded.*`ployzctl lease break later`' 'is refused, naming the command that replaces it'
 epoch=$(head_of later | sed 's/.*"epoch":\([0-9]*\),"generation.*/\1/')
 like "$(ask m1 lease.break '{"namespace":"later"}')" "\"state\":\"free\",\"epoch\":$((epoch + 1))" 'lease break replaces it, with an epoch above the head'"'"'s'
-deploy m1 unblocked ok:5 later >"$work/out"
+ask_deploy m1 unblocked ok:5 later >"$work/out"
 ok 'then the next deploy succeeds' within 30 ended m1 unblocked done
 
 # A head that would be too large for the log.
@@ -186,10 +186,10 @@ ok 'a sweep with nothing to clean' within 30 ended m1 broom done
 is "$(head_of later)" "$swept" 'appends nothing'
 
 # A holder that never returns: its lease expires, as timed by the waiting leased.
-deploy m1 dead slow:3 >"$work/out"
+ask_deploy m1 dead slow:3 >"$work/out"
 within 30 grep -q 'deploy dead of namespace shop: starting' "$work/leased-m1.log"
 kill -9 "$leased_m1"
-deploy m2 hasty ok:5 >"$work/out"
+ask_deploy m2 hasty ok:5 >"$work/out"
 ok 'a dead holder keeps it for the term' within 30 ended m2 hasty refused
 like "$(record m2 hasty)" 'the lease expires in at most [12][0-9] s' 'and the refusal says for how long at most'
 
@@ -197,14 +197,14 @@ expired() {
 	ask m2 lease.show '{"namespace":"shop"}' | grep -q '"free_in_ms":0'
 }
 ok 'the term is over after 30 s' within 40 expired
-deploy m2 heir ok:5 >"$work/out"
+ask_deploy m2 heir ok:5 >"$work/out"
 ok 'and the next holder takes over' within 30 ended m2 heir done
 unlike "$("$bus" "$bus_url" request ployz.v1.m1.agentd.list '{}')" '"deploy":"dead"' 'and removes what was left'
 
 # The store is killed during a deploy: the rollout retries its requests until the store returns.
 kill -9 "$store_pid"
 within 30 gone "$store_pid"
-deploy m2 rides ok:6 >"$work/out"
+ask_deploy m2 rides ok:6 >"$work/out"
 store_start
 ok 'a store that is back within the term' within 25 ended m2 rides done
 like "$(head_of)" '"deploy":"rides"' 'has the commit'
@@ -213,11 +213,11 @@ like "$(head_of)" '"deploy":"rides"' 'has the commit'
 kill "$leased_m2"
 within 30 gone "$leased_m2"
 leased_start m2
-like "$(deploy m2 rides ok:7)" '"phase":"done"' 'a repeated id after a restart is about the same deploy'
+like "$(ask_deploy m2 rides ok:7)" '"phase":"done"' 'a repeated id after a restart is about the same deploy'
 like "$(head_of)" '"deploy":"rides"' 'and nothing is deployed again'
 
 # A holder that crashed after opening: attach finds no later entry, and a sweep determines the outcome.
-deploy m2 lost slow:4 >"$work/out"
+ask_deploy m2 lost slow:4 >"$work/out"
 within 30 grep -q 'deploy lost of namespace shop: starting' "$work/leased-m2.log"
 kill -9 "$leased_m2"
 within 30 gone "$leased_m2"

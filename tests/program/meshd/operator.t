@@ -33,7 +33,7 @@ refused() {
 manifest() { # manifest NAMESPACE
 	printf '{"namespace":"%s","services":{"web":{"image":"web:1"}}}' "$1"
 }
-deploy() { # deploy ID NAMESPACE: the request
+deploy_request() { # deploy_request ID NAMESPACE: the request
 	printf '{"deploy":"%s","operator":"mallory","manifest":%s}' "$1" "$(manifest "$2")"
 }
 
@@ -61,20 +61,20 @@ ctl "$ada" operator ls
 like "$out" '^ada-lovelace +every namespace, system, cluster +[0-9a-f]{16} ' 'operator ls'
 
 # --- the operators' password alone
-forge "$work/none" leased.deploy "$(deploy d1 shop)" headers=none
+forge "$work/none" leased.deploy "$(deploy_request d1 shop)" headers=none
 refused 'an unsigned deploy' signature 'REFUSED.*not signed by an operator'
 forge "$work/none" leased.lease.list '{}' headers=none
 refused 'reading the leases unsigned' signature 'REFUSED.*not signed'
-forge "$work/none" leased.deploy "$(deploy d1 shop)" headers=none reply=_INBOX.leased.x
+forge "$work/none" leased.deploy "$(deploy_request d1 shop)" headers=none reply=_INBOX.leased.x
 ok 'refused: an unsigned deploy with the reply subject of a daemon (signature)' \
 	within 30 logged 'refused deploy from an unknown operator: ' leased
 sed 's/^signing-key = .*/signing-key = 9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60/' "$ada" >"$work/forged.conf"
-forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)"
+forge "$work/forged.conf" leased.deploy "$(deploy_request d1 shop)"
 refused 'a deploy signed with another key' signature 'the signature does not match the key of operator ada-lovelace'
 ok 'the log names who and what' logged 'refused deploy from operator ada-lovelace: ' leased
-forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)" operator=eve
+forge "$work/forged.conf" leased.deploy "$(deploy_request d1 shop)" operator=eve
 refused 'a deploy of an operator without a record' signature 'operator eve does not exist'
-forge "$work/forged.conf" leased.deploy "$(deploy d1 shop)" 'operator=*'
+forge "$work/forged.conf" leased.deploy "$(deploy_request d1 shop)" 'operator=*'
 refused 'an operator whose name is a wildcard' signature 'not signed'
 
 # --- a recorded request of ada's
@@ -84,7 +84,7 @@ forge "$ada" leased.lease.list '{}' again=yes
 refused 'the same request again' challenge 'the same request was already accepted'
 forge "$ada" leased.lease.list '{}' reply=
 refused 'the same request with another reply subject' signature 'the signature does not match the key of'
-forge "$ada" leased.deploy "$(deploy d1 shop)" "body=$(deploy d1 pay)"
+forge "$ada" leased.deploy "$(deploy_request d1 shop)" "body=$(deploy_request d1 pay)"
 refused 'a deploy with another manifest' signature 'the signature does not match the key of'
 forge "$ada" leased.lease.list '{}' "subject=ployz.v1.$machine.leased.lease.show"
 refused 'the signature of another verb' signature 'INVALID|the signature does not match the key of'
@@ -103,11 +103,11 @@ bob=$work/bob.conf
 is "$(stat -c %a "$bob")" 600 'and writes a context that only its owner can read'
 unlike "$(as operator last PLOYZ_INTENT ployz.v1.intent.operator.bob)" "$(sed -n 's/^signing-key = //p' "$bob")" \
 	'the private key is not in the store'
-forge "$bob" leased.deploy "$(deploy d2 shop)"
+forge "$bob" leased.deploy "$(deploy_request d2 shop)"
 like "$out" '"ok":{"deploy":"d2"' 'a deploy in a namespace of the operator is accepted'
 like "$out" '"operator":"bob"' 'and recorded with the name of the credential'
 for ns in pay system; do
-	forge "$bob" leased.deploy "$(deploy d3 $ns)"
+	forge "$bob" leased.deploy "$(deploy_request d3 $ns)"
 	refused "a deploy of namespace $ns" scope "REFUSED.*operator bob has no scope for namespace $ns"
 	for verb in rollback sweep; do
 		forge "$bob" "leased.$verb" "{\"deploy\":\"d3\",\"namespace\":\"$ns\"}"
@@ -126,9 +126,9 @@ for ns in pay system; do
 done
 forge "$bob" leased.policy.set '{"policy":{"namespace":"shop"}}'
 refused 'changing the limits of the own namespace' scope 'no scope for the cluster'
-forge "$ada" leased.deploy "$(deploy d6 pay)"
+forge "$ada" leased.deploy "$(deploy_request d6 pay)"
 like "$out" '"ok"' 'a deploy of another namespace'
-forge "$bob" leased.deploy "$(deploy d6 shop)"
+forge "$bob" leased.deploy "$(deploy_request d6 shop)"
 refused 'following a deploy of another namespace as one of the own' 'records of deploys' \
 	'the deploy belongs to namespace pay'
 forge "$bob" leased.attach '{"deploy":"d6"}'

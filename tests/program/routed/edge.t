@@ -45,7 +45,7 @@ route() { # route HOST OPTIONS
 	http_route "$1" / | sed "s/}\$/,\"options\":{$2}}/"
 }
 
-deploy() { # deploy OPTIONS [,ROUTE]: the options are those of shop.test.
+commit_shop() { # commit_shop OPTIONS [,ROUTE]: the options are those of shop.test.
 	revision=$((revision + 1))
 	slots=$(for n in $instances; do echo "{\"slot\":$n,\"instance\":\"a$n\",\"machine\":\"m$n\"}"; done | paste -sd,)
 	commit shop "$(head_json shop $revision "$(route shop.test "$1"),$(route safe.test "\"tls\":\"local\"$alike"),$(tcp_route "$port")${2-}" "$slots" |
@@ -134,7 +134,7 @@ for number in 2 3 4; do
 	serve $number
 	report $number ready
 done
-deploy ''
+commit_shop ''
 before=$(reloads)
 is "$(health) $(ask $HEALTH)" '200 this gateway is ready' 'with one, it is ready for any host'
 is "$(curl -s --max-time 15 --http1.0 -X OPTIONS -H Host: "http://$gateway$HEALTH")" 'this gateway is ready' 'and for none'
@@ -205,11 +205,11 @@ END
 while read -r _ visitor chain; do
 	is "$(relayed /client "$chain")" "$visitor, $BALANCER https" "the visitor of $chain"
 done <"$work/chains"
-deploy '"allow":["192.0.2.7","2001:db8:2::7"]'
+commit_shop '"allow":["192.0.2.7","2001:db8:2::7"]'
 while read -r admitted _ chain; do
 	is "$(relayed /client "$chain" | sed 's/.* https$/yes/; s/.*does not accept.*/no/')" "$admitted" "allow judges $chain"
 done <"$work/chains"
-deploy ''
+commit_shop ''
 
 record gateway.trust "{$networks,\"proxy_protocol\":true}"
 front=$(free_port)
@@ -228,7 +228,7 @@ is "$(balanced 12 https://safe.test/client)" '127.0.0.9 https' 'also for HTTPS f
 like "$(balanced 13 http://shop.test/)" '^[234]$' 'a tcp route accepts the header'
 is "$(ask /client)" '127.0.0.1 http' 'other clients need none'
 is "$(ask / --haproxy-protocol -o /dev/null -w '%{http_code}')" 400 'and cannot send one'
-deploy '' ",$(route passed.test '"tls":"passthrough"')"
+commit_shop '' ",$(route passed.test '"tls":"passthrough"')"
 is "$(balanced 12 https://safe.test/client)" '127.0.0.9 https' 'the client is kept while another host is passed through'
 label 1 eu draining
 boot_without_routed
@@ -242,7 +242,7 @@ record gateway.trust '{}'
 is "$(forwarded)" "$BALANCER http" 'an empty list ends the trust'
 restart_with "--gateway-trust $BALANCER --gateway-proxy-protocol"
 is "$(balanced 11 http://shop.test/client)" '127.0.0.9 http' 'one machine can have the PROXY protocol'
-deploy '' ",$(route new.test '"tls":"local"')"
+commit_shop '' ",$(route new.test '"tls":"local"')"
 label 1 eu
 is "$(health)" 503 'a gateway that has just started waits for its certificates'
 supply_certificate new.test
@@ -252,18 +252,18 @@ ok 'and is ready with them' within 30 is_ready
 unlike "$(ask /text -i --compressed)" 'set-cookie|content-encoding' 'a route has neither by default'
 start "$work/load" load -k 2 -n 2 -r 200 -H shop.test "$gateway" /
 load_pid=$started
-deploy '"compress":true'
+commit_shop '"compress":true'
 like "$(ask /text -i --compressed)" '^content-encoding: gzip' 'text is compressed'
 is "$(ask /text --compressed | cksum) $(ask /text | cksum)" "$(cksum <"$work/text") $(cksum <"$work/text")" 'without loss, and only on request'
 unlike "$(ask /events -i --compressed)" 'content-encoding|set-cookie' 'an event stream is not'
-deploy '"sticky":true'
+commit_shop '"sticky":true'
 like "$(ask / -i)" '^set-cookie: ployz-[0-9a-f]{8}=[0-9a-f]{16}; Path=/; HttpOnly' 'a new visitor gets a cookie'
 like "$(ask / -i)" '^cache-control: private' 'which no shared cache may keep'
 first=$(ask / -c "$work/jar")
 cookie="Cookie: a=; b=0123456789abcdef; $(awk '/ployz-/ { print $6 "=" $7 }' "$work/jar"); c=d"
 is "$(used -H "$cookie") $(used -H 'Cookie: a=b')" "$first 234" 'which keeps only that visitor on one instance'
 unlike "$(ask /text -i --compressed -H "$cookie")" 'set-cookie|content-encoding|private' 'and is not sent again'
-deploy '"sticky":true,"compress":true'
+commit_shop '"sticky":true,"compress":true'
 is "$(used -H "$cookie") $(ask /text -i --compressed | grep -c '^content-encoding')" "$first 1" 'a route can have both'
 others=$(echo 234 | tr -d "$first")
 report "$first" draining
@@ -305,7 +305,7 @@ for row in '5="compress":true' "${others#?}=" '5="compress":true'; do
 	report "$instances" ready
 	options=${row#*=}
 	alike=${options:+,$options}
-	deploy "$options"
+	commit_shop "$options"
 	wait $held_pid
 	is "$(cat "$work/held")" "$instances" "a held request is served after a change to {$options}"
 done
@@ -314,7 +314,7 @@ ok 'the former backends close their servers' within 30 eval \
 
 restart_with "--gateway-http 127.0.0.5:$app_port"
 alike=',"sticky":true'
-deploy '"sticky":true'
+commit_shop '"sticky":true'
 is "$(ask / -i | grep -c ^set-cookie) $(ask /)" '0 5' 'a route keeps its former backend while the reload fails'
 restart_with ''
 like "$(ask / -i)" ^set-cookie 'and moves after the reload'

@@ -63,7 +63,7 @@ becomes() { # becomes TITLE TEXT COMMAND…
 visit() { # visit NS PATH [SECONDS]
 	curl -s --max-time "${3:-60}" -H "Host: $1.test" "http://$gateway$2" >/dev/null
 }
-deploy() { # deploy NS STATE [ROUTE]
+commit_site() { # commit_site NS STATE [ROUTE]
 	claim "$1" "$1.test"
 	facts "$1" "$(fact_json "$1.web.0.a" "$1" "$2" 127.0.0.11)"
 	commit "$1" "$(head_json "$1" "$intent" "$(http_route "$1.test" /)${3:+,$3}" "$(slot_json 0 "$1.web.0.a" 127.0.0.11)")"
@@ -82,7 +82,7 @@ prepare
 sed -i '/failure-log/d; /^.log/d' "$run_dir/haproxy.cfg"
 haproxy_start
 routed_start
-deploy shop ready
+commit_site shop ready
 is "$(ask status '{}' .haproxy.reloads)" 1 'an HAProxy with an earlier configuration is reloaded'
 
 # --- What is an error.
@@ -105,8 +105,8 @@ is "$(ask routes '{"brief":true}' '.routes[0].recent_errors')" true '  and flagg
 curl -s -H 'Host: SHOP.test:80' -H 'X-Real-IP: x' "http://$gateway/500"
 becomes 'an unusual request has its host' SHOP.test:80 failures shop '.requests[-1].host'
 
-deploy hung ready
-deploy held starting
+commit_site hung ready
+commit_site held starting
 visitors=
 for request in 'hung /hang 4' 'held / 4' 'shop /stream 4' 'shop /hang 0.5'; do
 	# shellcheck disable=SC2086 # several arguments
@@ -138,7 +138,7 @@ for name in first second; do
 done
 tcp_port=$(free_port)
 claim shop "tcp/$tcp_port"
-deploy shop ready "$(tcp_route "$tcp_port")"
+commit_site shop ready "$(tcp_route "$tcp_port")"
 : >"$work/first.go"
 becomes 'a request that the old process finishes is counted' '[2,2,1]' sums hung
 is "$(sums shop) $(count shop)" '[10,4,0] 4' 'a forwarded request is counted and kept once'
@@ -151,7 +151,7 @@ becomes 'the history outlasts HAProxy' '[11,5,0]' sums shop
 
 # --- A flood, and the removal of its namespace.
 
-deploy flood failed
+commit_site flood failed
 visit flood '/[1-2000]'
 kill -STOP "$routed_pid"
 ok 'HAProxy serves while routed is stopped' visit flood '/[1-2000]'
@@ -163,7 +163,7 @@ is "$(count shop) $(failures shop .dropped)" '5 0' 'another namespace keeps its 
 commit flood "{\"namespace\":\"flood\",\"revision\":$intent,\"deploy\":\"rm\"}"
 within 30 is_applied
 is "$(count flood)" 0 'the record ends with the namespace'
-deploy next ready
+commit_site next ready
 is "$(sums next)" '[0,0,0]' 'the next user of the backend inherits nothing'
 
 # --- The access log.

@@ -27,7 +27,7 @@ report() { # report NUMBER STATE: the state of the machine's instances of both d
 		"$1" "$(fact_json "a$1" shop "$2" "127.0.0.$1")" "$(fact_json "b$1" shop "$2" "127.0.0.$1")")" any)
 }
 
-deploy() { # deploy a|b NEAR
+commit_shop() { # commit_shop a|b NEAR
 	revision=$((revision + 1))
 	slots=$(for n in 2 3 4 5; do echo "{\"slot\":$n,\"instance\":\"$1$n\",\"machine\":\"m$n\"}"; done | paste -sd,)
 	commit shop "$(head_json shop $revision "$(http_route shop.test /),$(tcp_route "$port")" "$slots" |
@@ -90,7 +90,7 @@ for number in 2 3 4 5; do
 	serve $number
 	report $number ready
 done
-deploy a true
+commit_shop a true
 before=$(process)
 ok 'one region has plain servers' has_servers 'a2 a3 a4 a5'
 is "$(grep -c 'balance random' "$run_dir/haproxy.cfg")" 0 'and leastconn in every version'
@@ -105,9 +105,9 @@ settle
 ok 'with far instances, HAProxy 3.2 does not use leastconn' grep -q 'balance random' "$run_dir/haproxy.cfg"
 is "$(used)" '23 23' 'after a new label, only the near instances get requests'
 like "$(routes)" '"instance":"a4"[^}]*"state":"ready"[^}]*"reserve":true' 'the others are reported as a reserve'
-deploy a false
+commit_shop a false
 is "$(used)" '2345 2345' 'a service without the setting uses all'
-deploy b true
+commit_shop b true
 is "$(used)" '23 23' 'a deploy turns it on'
 label 1 asia
 settle
@@ -195,7 +195,7 @@ for instance in 2=near 4=far 5=far; do
 	within 30 listens "127.0.0.$number:$app_port" || bail "$(cat "$work/h2c.log")"
 done
 options=',"options":{"protocol":"h2c"}'
-deploy b true
+commit_shop b true
 is "$(get_status shop.test /broken) $(get shop.test /)" '500 near' 'with h2c, requests stay near, also after a 500'
 ok 'the failed request names its instance' within 30 has_failure_of b2
 crash 2

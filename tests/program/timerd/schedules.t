@@ -9,16 +9,13 @@
 engine_start_fake || bail "$(cat "$work/engine.log")"
 cluster_start
 
-deploy() { # deploy NAMESPACE SERVICE
-	echo "{namespace: $1, services: {$2: {image: any, ready: {running: 1ms}, stop_grace: 10ms}}}" | ctl deploy -f - --yes >"$work/deploy.log" 2>&1 ||
-		bail "$(cat "$work/deploy.log")"
+deploy_service() { # deploy_service NAMESPACE SERVICE
+	echo "{namespace: $1, services: {$2: {image: any, ready: {running: 1ms}, stop_grace: 10ms}}}" >"$work/next.yaml"
+	deploy "$work/next.yaml" --yes
 }
 deploy_job() { # deploy_job NAMESPACE SCHEDULE
-	echo "{namespace: $1, services: {report: {image: any, schedule: $2, stop_grace: 10ms}}}" | ctl deploy -f - >"$work/deploy.log" 2>&1 ||
-		bail "$(cat "$work/deploy.log")"
-}
-must() {
-	ctl "$@" >"$work/must.log" 2>&1 </dev/null || bail "$(cat "$work/must.log")"
+	echo "{namespace: $1, services: {report: {image: any, schedule: $2, stop_grace: 10ms}}}" >"$work/next.yaml"
+	deploy "$work/next.yaml"
 }
 paused() { # paused SCHEDULE: prints true or false.
 	ctl --json schedule show "$1" | sed -n 's/.*"paused":\([a-z]*\).*/\1/p'
@@ -33,8 +30,8 @@ problems() {
 	ctl --json status | grep -o '"kind":"schedule[^"]*"' | xargs
 }
 
-deploy shop web
-deploy pay web
+deploy_service shop web
+deploy_service pay web
 deploy_job night "'0 3 29 2 *'"
 run ctl schedule add often --every 10s -- scale pay/web=2
 exits 0 'a schedule is added'
@@ -67,11 +64,11 @@ run bob schedule run nightly
 wait $holder
 like "$code $(printf '%s\n' "$out" | tr '\n' ' ')" '^0 .*waiting up to .* for the lease of namespace shop' 'a run waits for a held lease'
 
-deploy shop api
+deploy_service shop api
 run bob schedule run nightly
 exits 1 'a run fails when its service is gone'
 is "$(problems)" kind:schedule-failed '  which is a problem'
-deploy shop web
+deploy_service shop web
 run bob schedule run nightly
 is "$code $(problems)" '0 ' '  until a later run succeeds'
 
@@ -109,21 +106,21 @@ run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart pay
 like "$code $err" '^6 .*of schedule often: it was removed' 'a removed schedule can do nothing'
 
 echo '# the pause of a job'
-must schedule pause night/report
+must ctl schedule pause night/report
 deploy_job night "'0 4 29 2 *'"
 is "$(paused night/report)" true 'a pause outlasts a deploy'
-must ns rm night --yes
+must ctl ns rm night --yes
 deploy_job night "'0 3 29 2 *'"
 is "$(paused night/report)" false 'but not the namespace'
-must branch night stage --yes
-must schedule resume stage/report
+must ctl branch night stage --yes
+must ctl schedule resume stage/report
 is "$(paused stage/report)" false 'the job of a branch is resumed'
-must ns rm stage --yes
+must ctl ns rm stage --yes
 deploy_job stage "'0 5 29 2 *'"
-must rollback stage --to 1
+must ctl rollback stage --to 1
 is "$(paused stage/report)" true 'a rollback to the removed branch pauses it'
-must restart stage
+must ctl restart stage
 is "$(paused stage/report)" true '  also beyond the next deploy'
-must rollback stage --to 3
+must ctl rollback stage --to 3
 is "$(paused stage/report)" false '  but not the job of the later namespace'
 done_testing

@@ -20,7 +20,7 @@ for boot_pid in $boot_pids; do
 	wait "$boot_pid" || bail 'cannot prepare the machines'
 done
 is "$(packages)" 'old old old' 'the machines have the release'
-must 'the release creates a cluster' ctl m1 init shop
-must 'the release adds two machines' ctl m1 machine add m2 m3
+ok_or_bail 'the release creates a cluster' ctl m1 init shop
+ok_or_bail 'the release adds two machines' ctl m1 machine add m2 m3
 like "$(ctl m1 quorum show 2>&1)" '^the store runs on m., m., m.[,;]' 'the store runs on three machines'
-must 'the cluster of the release is healthy' within 120 is_healthy
+ok_or_bail 'the cluster of the release is healthy' within 120 is_healthy

@@ -2,10 +2,10 @@
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
 # Stores namespaces, revisions, secrets, a volume with data, operators and settings with the release's programs.
 
-must 'the release stores a secret' set_secret m1 shop/token first-token
-must 'the release deploys revision 1' deploy_web m1 shop first
-must 'the release stores a second version of the secret' set_secret m1 shop/token second-token
-must 'the release deploys revision 2' deploy_web m1 shop second
+ok_or_bail 'the release stores a secret' set_secret m1 shop/token first-token
+ok_or_bail 'the release deploys revision 1' deploy_web m1 shop first
+ok_or_bail 'the release stores a second version of the secret' set_secret m1 shop/token second-token
+ok_or_bail 'the release deploys revision 2' deploy_web m1 shop second
 
 vault_manifest() { # vault_manifest NAME
 	cat <<-END
@@ -25,17 +25,17 @@ vault_manifest() { # vault_manifest NAME
 	END
 }
 vault_manifest db | put m1 vault.yaml
-must 'the release deploys a service with a volume' ctl m1 deploy --yes -f /root/vault.yaml
+ok_or_bail 'the release deploys a service with a volume' ctl m1 deploy --yes -f /root/vault.yaml
 rows=$(od -An -N512 -tx1 /dev/urandom | tr -d ' \n')
 printf %s "$rows" | put m2 rows
-must 'the volume gets data' on m2 sh -c 'docker cp /root/rows "$(docker ps --quiet --filter label=ployz.namespace=vault):/data/"'
-must 'the service reads the data' within 30 serves vault /file/data/rows "$rows"
+ok_or_bail 'the volume gets data' on m2 sh -c 'docker cp /root/rows "$(docker ps --quiet --filter label=ployz.namespace=vault):/data/"'
+ok_or_bail 'the service reads the data' within 30 serves vault /file/data/rows "$rows"
 
-must 'the release adds an operator for shop' ctl m1 operator add clerk --namespaces shop --file /root/clerk.conf
-must 'the release adds an operator' ctl m1 operator add former --cluster --file /root/former.conf
-must 'the release removes that operator' ctl m1 operator rm former
-must 'the release sets a policy' ctl m1 ns policy shop instances=20
-must 'the release adds a region' ctl m1 region set north compute
-must 'the release labels a machine' ctl m1 machine label m2 disk=ssd
+ok_or_bail 'the release adds an operator for shop' ctl m1 operator add clerk --namespaces shop --file /root/clerk.conf
+ok_or_bail 'the release adds an operator' ctl m1 operator add former --cluster --file /root/former.conf
+ok_or_bail 'the release removes that operator' ctl m1 operator rm former
+ok_or_bail 'the release sets a policy' ctl m1 ns policy shop instances=20
+ok_or_bail 'the release adds a region' ctl m1 region set north compute
+ok_or_bail 'the release labels a machine' ctl m1 machine label m2 disk=ssd
 printf password | put m1 password
-must 'the release stores the credentials of a registry' ctl m1 registry login vault/registry.test -u ada -f /root/password
+ok_or_bail 'the release stores the credentials of a registry' ctl m1 registry login vault/registry.test -u ada -f /root/password

@@ -5,15 +5,15 @@
 release_has branches || return 0
 
 # Each machine has imported plt/svc:1 by itself, so its ids differ. This image is the same on all.
-must 'm1 gets a second image' on m1 docker tag plt/svc:1 plt/journal:1
-must 'the release copies it to the other machines' ctl m1 image push plt/journal:1
+ok_or_bail 'm1 gets a second image' on m1 docker tag plt/svc:1 plt/journal:1
+ok_or_bail 'the release copies it to the other machines' ctl m1 image push plt/journal:1
 copies_make late
 
 journal_manifest signed '{machines: [m1]}' | sed 's/hosts: \[signed.test\]/&, tls: local/' | put m1 signed.yaml
-must 'the release deploys a route with tls' ctl m1 deploy -f /root/signed.yaml
+ok_or_bail 'the release deploys a route with tls' ctl m1 deploy -f /root/signed.yaml
 ctl m1 cert ca | put m1 release-ca.pem
 release_serial=$(certificate_of m1)
-must 'the release serves a certificate' [ -n "$release_serial" ]
+ok_or_bail 'the release serves a certificate' [ -n "$release_serial" ]
 
 # The release makes the volume one for each machine, because a global service reads it.
 mkdir "$(lab_root m1)/root/composed"
@@ -40,5 +40,5 @@ services:
 volumes:
   data:
 END
-must 'the release deploys a Compose project' ctl m1 deploy -f /root/composed/compose.yaml
-must 'the project gets a record' journal_add composed kept
+ok_or_bail 'the release deploys a Compose project' ctl m1 deploy -f /root/composed/compose.yaml
+ok_or_bail 'the project gets a record' journal_add composed kept

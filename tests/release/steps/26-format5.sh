@@ -19,11 +19,11 @@ services:
     ready: {http: {port: http, path: /health}, interval: 200ms, check_interval: 3s, check_retries: 4, restart_after: 10m}
     stop_grace: 1s
 END
-must 'the release deploys its health and route keys' ctl m1 deploy -f /root/kept.yaml
+ok_or_bail 'the release deploys its health and route keys' ctl m1 deploy -f /root/kept.yaml
 on m1 sed -i 's/SAY: first/SAY: second/' /root/kept.yaml
-must 'the release replaces that instance' ctl m1 deploy -f /root/kept.yaml
-must 'the release makes a branch with a variable' ctl m1 branch kept twig --env SAY=own --host kept.test=twig.test
-must 'the release trusts a proxy' ctl m1 route trust 192.0.2.0/24
+ok_or_bail 'the release replaces that instance' ctl m1 deploy -f /root/kept.yaml
+ok_or_bail 'the release makes a branch with a variable' ctl m1 branch kept twig --env SAY=own --host kept.test=twig.test
+ok_or_bail 'the release trusts a proxy' ctl m1 route trust 192.0.2.0/24
 
 format5_check() { # format5_check WHEN
 	like "$(ctl m1 logs kept/web 2>&1)" 'started as first' "$1, the log of the replaced instance is kept"

@@ -3,9 +3,9 @@
 # Makes a backup with the release, records what must survive, and starts the requests.
 
 backup_key=$(ctl m1 backup key /root/backup.key 2>/dev/null)
-must 'the release makes a backup' ctl m1 backup /root/backup --to "$backup_key"
+ok_or_bail 'the release makes a backup' ctl m1 backup /root/backup --to "$backup_key"
 cp "$(lab_root m1)/root/backup" "$(lab_root m1)/root/backup.key" "$work"
-must 'the cluster is healthy before the upgrade' within 120 is_healthy
+ok_or_bail 'the cluster is healthy before the upgrade' within 120 is_healthy
 view_deploy=$(ctl m1 --json deploy ls shop | field deploy | tail -n 1) view_machine=m2 view_stores=3 view_files=/root
 views_record before ctl m1
 is "$(find "$work/views/before" -name '*.out' -empty -printf '%f\n' | sed 's/\.out$//' | grep -Ex "$STORED")" '' \

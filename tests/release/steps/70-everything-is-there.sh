@@ -9,8 +9,8 @@ stores_are_settled() {
 		on "$member" ps -u ployz-store -o etimes= | awk '$1 < 45 { exit 1 }' || return
 	done
 }
-must 'the stores have replaced their consumers' within 120 stores_are_settled
-must 'the views are current' within 60 is_healthy "$ONE_KEY"
+ok_or_bail 'the stores have replaced their consumers' within 120 stores_are_settled
+ok_or_bail 'the views are current' within 60 is_healthy "$ONE_KEY"
 
 is "$(containers shop) $(containers vault)" "$shop_before $vault_before" 'the upgrade has restarted no container'
 views_record after ctl m1

@@ -20,8 +20,8 @@ replace_daemons() (
 # switch_machine MACHINE DIRECTORY
 switch_machine() {
 	# shellcheck disable=SC2086 # a list of words
-	must "$1 runs the daemons of $2" replace_daemons "$1" "$2" $DAEMONS
-	must "the daemons of $1 answer" within 120 is_healthy 'needs feature'
+	ok_or_bail "$1 runs the daemons of $2" replace_daemons "$1" "$2" $DAEMONS
+	ok_or_bail "the daemons of $1 answer" within 120 is_healthy 'needs feature'
 }
 
 next_ctl() {
@@ -34,8 +34,8 @@ ok 'after the upgrade, secret seal works' ctl m1 secret seal
 
 lab_kill m3
 ok 'it works while an upgraded machine is down' within 60 ctl m1 secret seal
-must 'the machine boots' lab_boot m3
-must 'the cluster is healthy again' within 180 is_healthy
+ok_or_bail 'the machine boots' lab_boot m3
+ok_or_bail 'the cluster is healthy again' within 180 is_healthy
 
 # --- a package that is installed, with a daemon that has not been restarted
 
@@ -44,13 +44,13 @@ for daemon in $DAEMONS; do
 	cp "$(lab_root m2)/usr/lib/ployz/$daemon" "$work/packaged"
 done
 if ! release_has secret-seal; then
-	must "m2 runs the release's placerd" replace_daemons m2 "$RELEASE/build/bin" placerd
+	ok_or_bail "m2 runs the release's placerd" replace_daemons m2 "$RELEASE/build/bin" placerd
 	install "$work/packaged/placerd" "$(lab_root m2)/usr/lib/ployz/placerd"
 	run ctl m1 secret seal
 	refused_for m2 'one old daemon is noticed'
 	like "$err" '`systemctl restart ployz.target`' 'the next step includes the restart'
-	must 'that step is taken' on m2 systemctl restart ployz.target
-	must 'the cluster is healthy after it' within 180 is_healthy
+	ok_or_bail 'that step is taken' on m2 systemctl restart ployz.target
+	ok_or_bail 'the cluster is healthy after it' within 180 is_healthy
 	ok 'the step has ended the refusal' ctl m1 secret seal
 fi
 
@@ -65,7 +65,7 @@ refused_for 'm2 m3' 'a new manifest key is refused while machines lack its featu
 is "$(containers keyed)" '' 'nothing was started'
 switch_machine m2 "$BUILD/next/bin"
 switch_machine m3 "$BUILD/next/bin"
-must 'it is deployed when all have it' next_ctl deploy -f /root/keyed.yaml
+ok_or_bail 'it is deployed when all have it' next_ctl deploy -f /root/keyed.yaml
 ok "this tree's ployzctl scales that namespace" ctl m1 scale keyed/web=2
 like "$(next_ctl ns manifest keyed)" 'test_key: SIGINT' 'it has preserved the key'
 keyed=$(containers keyed)
@@ -82,8 +82,8 @@ lab_remove m5
 
 # --- downgrades
 
-must 'a read-only operator is added' ctl m1 operator add reader --read-only --file /root/reader.conf
-must 'an operator with a pattern is added' ctl m1 operator add previews --namespaces 'k*' --file /root/previews.conf
+ok_or_bail 'a read-only operator is added' ctl m1 operator add reader --read-only --file /root/reader.conf
+ok_or_bail 'an operator with a pattern is added' ctl m1 operator add previews --namespaces 'k*' --file /root/previews.conf
 switch_machine m2 "$RELEASE/build/bin"
 for narrow in reader previews; do
 	ok "the key of $narrow works with this tree's daemons" ctl m1 --context "/root/$narrow.conf" lease show keyed
@@ -94,7 +94,7 @@ for narrow in reader previews; do
 		run ctl m1 --context "/root/$narrow.conf" --machine m2 $words
 		like "$code $err" "^6 .*operator $narrow does not exist" "the release's leased refuses its \`$words\`"
 	done
-	must 'that operator is removed' ctl m1 operator rm $narrow
+	ok_or_bail 'that operator is removed' ctl m1 operator rm $narrow
 done
 if ! release_has narrow-keys; then
 	run ctl m1 operator add reader --read-only --file /root/later.conf
@@ -125,4 +125,4 @@ ok 'a manifest without the key replaces the revision' ctl m1 --machine m2 deploy
 ok 'the namespace is removed' ctl m1 ns rm keyed --yes
 switch_machine m1 "$work/packaged"
 switch_machine m3 "$work/packaged"
-must 'the cluster is healthy with its own programs' within 180 is_healthy
+ok_or_bail 'the cluster is healthy with its own programs' within 180 is_healthy

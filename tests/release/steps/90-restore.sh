@@ -13,8 +13,8 @@ lab_install m4
 on m4 docker load <"$work/image.tar" >/dev/null
 cp "$work/backup" "$work/backup.key" "$(lab_root m4)/root"
 web_manifest shop second | put m4 shop.yaml
-must 'a new machine creates a cluster' ctl m4 init shop
-must "the release's backup is restored" ctl m4 restore /root/backup --key /root/backup.key --yes
+ok_or_bail 'a new machine creates a cluster' ctl m4 init shop
+ok_or_bail "the release's backup is restored" ctl m4 restore /root/backup --key /root/backup.key --yes
 view_machine='m4'
 views_record restored ctl m4
 # The new machine's operator replaces the one of the same name, and those of the lost machines are removed with them.
@@ -25,6 +25,6 @@ cp -r "$work/views/before" "$work/views/saved"
 perl -MJSON::PP -i -ple '$_ = decode_json($_); delete $_->{readiness}; $_ = encode_json($_)' \
 	"$work/views/saved/ns ls.out" "$work/views/saved/ns show.out"
 views_keep_values saved restored 'the restored values'
-must 'a rollback to a revision in the backup works' ctl m4 rollback shop --to 1 --yes
+ok_or_bail 'a rollback to a revision in the backup works' ctl m4 rollback shop --to 1 --yes
 ok 'the restored revision is served' within 30 serves shop /env/SAY first
 ok 'its instances have the secret from the backup' serves shop /env/TOKEN first-token

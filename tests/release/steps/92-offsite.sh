@@ -9,8 +9,8 @@ MEMBERS='m1'
 lab_machine m1 docker
 lab_install m1
 cp "$work/shop.recovery" "$work/release-ca.pem" "$(lab_root m1)/root"
-must 'another new machine creates a cluster' ctl m1 init rebuilt
-must "the release's off-site backup is restored" \
+ok_or_bail 'another new machine creates a cluster' ctl m1 init rebuilt
+ok_or_bail "the release's off-site backup is restored" \
 	ctl m1 offsite restore --from /root/shop.recovery --at "$release_backup_time" --yes
 
 ok 'the revision of the backup is served' within 30 serves shop /env/SAY second

@@ -47,8 +47,8 @@ secret() { # secret MACHINE NAMESPACE/NAME
 has_revision() { # has_revision NAMESPACE NUMBER
 	ctl ns ls | grep -q "^$1  *$2 "
 }
-must() {
-	within 90 "$@" >"$work/must" 2>&1 || wrong "$* fails: $(cat "$work/must")"
+should_soon() {
+	within 90 "$@" >"$work/should.out" 2>&1 || wrong "$* fails: $(cat "$work/should.out")"
 }
 is_healthy() {
 	ctl doctor >"$work/doctor" 2>&1

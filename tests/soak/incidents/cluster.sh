@@ -17,10 +17,6 @@ lab_store=             # the store runs on all three machines
 cluster_dir=$lab/m1
 small_disk=$lab/m2/engine
 
-must() {
-	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
-}
-
 # --- the cluster
 
 # image_make VERSION [PAGE]: imports app:VERSION on m1.
@@ -49,7 +45,7 @@ cluster_begin() {
 	must image_make 2.0
 	must within 60 ctl status
 	manifest "$BYSTANDER" m1 m1 >"$work/bystander.yaml"
-	must ctl deploy -f "$work/bystander.yaml" --why 'first release'
+	deploy "$work/bystander.yaml" --why 'first release'
 	records_write "$BYSTANDER"
 	webhook_begin
 }

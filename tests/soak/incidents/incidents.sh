@@ -123,7 +123,7 @@ operator() { # operator TEXT
 # release WHY: deploys the project's manifest as its owner would. The first release also writes the records, and
 # starts the visitor.
 release() {
-	must ctl deploy -f "$file" --why "$1"
+	deploy "$file" --why "$1"
 	[ -n "$released" ] || { records_write "$ns" && visitor_start; }
 	released=yes
 }

@@ -14,13 +14,9 @@ apart "$0"
 
 CLIENTS=2 # of each kind: with kept connections, and with a new one for each request
 
-must() {
-	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
-}
-
-deploy() { # deploy VERSION [KEY]
+deploy_web() { # deploy_web VERSION [KEY]
 	{ web_manifest shop 3 "$1" && printf '    %s\n' 'placement: {machines: [m2, m3, m4]}' "${2-}"; } >"$work/shop.yaml"
-	must ctl deploy -f "$work/shop.yaml"
+	deploy "$work/shop.yaml"
 	head_has shop >"$work/slots"
 	for machine in m2 m3 m4; do
 		awk -v id="$(id_of $machine)" -v machine=$machine \
@@ -64,16 +60,16 @@ for label in m1=eu m2=eu m3=us m4=us; do
 	must ctl machine label "${label%=*}" --region "${label#*=}"
 done
 
-deploy v1 'traffic: any'
+deploy_web v1 'traffic: any'
 ok 'with `traffic: any`, a gateway uses all regions' uses m1 'm2 m3 m4'
 before=$(cat "$work/slots")
-deploy v1
-like "$(cat "$work/out")" 'traffic' 'the plan names the change of the key'
+deploy_web v1
+like "$(cat "$work/must.out")" 'traffic' 'the plan names the change of the key'
 is "$(cat "$work/slots")" "$before" 'which replaces no container'
 ok 'the gateway then stays in its region' uses m1 m2
 must ctl rollback shop --yes
 ok 'a rollback restores the key' uses m1 'm2 m3 m4'
-deploy v1
+deploy_web v1
 
 for near in m1 m2; do
 	for far in m3 m4; do
@@ -92,7 +88,7 @@ visit m3
 like "$(resolved m1), $(resolved m3)" '^m2 m[34] m[34], m[34] m[34] m2$' 'each resolver gives all addresses, the near ones first'
 like "$(ctl route trace http://shop.test/ 2>&1 | tr -s '\n ' ' ')" 'm1.* 1 of 3 instances, and keeps 2 of other regions in reserve' \
 	'the trace shows the reserve'
-deploy v2
+deploy_web v2
 happens $((${MINUTES:-10} * 60)) grep -qs ' /ops' "$work/calls"
 ok 'the checks of the alert run' within 90 grep -qs ' /beat' "$work/calls"
 is "$(grep ' /ops' "$work/calls")" '' "no alert arrives in ${MINUTES:-10} min"

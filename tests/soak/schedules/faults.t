@@ -20,10 +20,6 @@ SCHEDULES='a b c d e'
 ALERT_MAX_S=60
 HEAL_MAX_S=75
 
-must() {
-	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
-}
-
 # The lab runs a copy of the programs, in which timerd takes the offset of its clock from the machine's file `clock`.
 programs_copy() {
 	library=$(find /usr/lib -name libfaketimeMT.so.1 | head -n 1)
@@ -149,7 +145,7 @@ ok 'no problem remains' within 120 has_no_problems
 collect
 for slot in 0 1 2; do
 	must on m1 exec "shop/log/$slot" -- sh -c 'cd /runs && for name in *; do [ ! -e $name ] || busybox sed "s/^/$name /" $name; done'
-	cat "$work/out"
+	cat "$work/must.out"
 done >"$work/executions"
 # shellcheck disable=SC2086 # a list of names
 totals=$(tests/soak/schedules/tally "$work/records" "$work/executions" "$first" "$last" $SCHEDULES)

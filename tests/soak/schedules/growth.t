@@ -10,9 +10,6 @@
 RUNS=${RUNS:-3000}
 daemons='meshd agentd placerd leased routed dnsd certd timerd'
 
-must() {
-	"$@" >"$work/out" 2>&1 || bail "$*: $(cat "$work/out")"
-}
 admin() { # admin VERB STREAM JSON: sends a request to the store.
 	credential=$cluster_dir/etc/credentials/admin.conf
 	BUS_SIGN=$credential bus "nats://127.0.0.1:$store_port" "admin:$(sed -n 's/^password = //p' "$credential")" \
@@ -36,9 +33,9 @@ own_kb() {
 deploys() {
 	ctl --json deploy ls shop | jq -r .deploy
 }
-deploy() { # deploy NUMBER
+deploy_web() { # deploy_web NUMBER
 	echo "{namespace: shop, services: {web: {image: 'web:$1', stop_grace: 0s, ready: {running: 1ms}}}}" >"$work/shop.yaml"
-	must ctl deploy -f "$work/shop.yaml"
+	deploy "$work/shop.yaml"
 }
 # runs COUNT: runs the three schedules side by side, COUNT times in all.
 runs() {
@@ -57,7 +54,7 @@ runs() {
 engine_start_fake || bail "$(cat "$work/engine.log")"
 cluster_start
 for number in 1 2 3; do
-	deploy $number
+	deploy_web $number
 done
 must ctl schedule add scale --cron @yearly -- scale shop/web=1
 must ctl schedule add heal --cron @yearly -- heal

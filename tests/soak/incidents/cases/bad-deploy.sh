@@ -5,7 +5,7 @@ complaint='Customers of shop.test cannot open the checkout page. It worked yeste
 
 cause() {
 	manifest $ns 'm1, m2, m3' m1 | sed 's/data: {}/data: {snapshot: before-deploy}/' >"$file"
-	must ctl deploy -f "$file" --why 'first release'
+	deploy "$file" --why 'first release'
 	web_runs 2.0
 	release 'new design'
 }
