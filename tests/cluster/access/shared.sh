@@ -146,13 +146,12 @@ done
 unharmed refused 'the data verbs, with the cluster scope' scope
 should ctl operator rm ops
 
-# --- the verbs
+# --- the verbs; tests/tree/lists.t checks that each has a line
 
 # verb 'VERB' EXPECTED ARGUMENT…: EXPECTED is the scope that eve lacks, or `works` if the verb needs none.
 verb() {
 	local name="$1" expected="$2"
 	shift 2
-	tried="$tried $(echo "$name" | tr ' ' -)"
 	# shellcheck disable=SC2086 # a verb may have two words
 	if [ "$expected" = works ]; then
 		should eve $name "$@"
@@ -162,7 +161,13 @@ verb() {
 		unharmed refused "\`$name\`" scope
 	fi
 }
-tried=
+verb_fails() { # verb_fails 'VERB' REGEX PROTECTION ARGUMENT…
+	local name="$1" reason="$2" protection="$3"
+	shift 3
+	# shellcheck disable=SC2086 # a verb may have two words
+	fails "$reason" eve $name "$@"
+	unharmed refused "\`$name\`" "$protection"
+}
 should eve ns rm evil --volumes --yes
 export XDG_CONFIG_HOME="$work/config"
 echo 'services: {web: {image: localhost/site:1}}' >"$work/compose.yaml"
@@ -177,16 +182,11 @@ verb convert works -f "$work/compose.yaml" --namespace pay
 verb cp 'namespace pay' "$work/value" pay/web:/data/file
 verb describe works pay
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
-tried="$tried failover"
-fails 'its meshd answers' eve failover m1 --yes
-unharmed refused '`failover`' 'the machine runs'
+verb_fails failover 'its meshd answers' 'the machine runs' m1 --yes
 verb heal works
-tried="$tried protect"
-fails 'scope' eve protect --yes
-unharmed refused '`protect`' 'the scope'
+verb_fails protect scope 'the scope' --yes
 verb risk works
 verb mcp works
-tried="$tried ui" # it only has the requests of the verbs that read
 should ctl alert add ops --webhook http://127.0.0.1:9/hook
 verb 'alert add' 'namespace system' eve --webhook http://127.0.0.1:9/hook
 verb 'alert ls' works
@@ -202,14 +202,10 @@ verb 'ns manifest' works pay
 verb 'offsite backup' 'every namespace' pay
 verb 'offsite set' 'every namespace' "$work/repository" --recovery-file "$work/eve.recovery"
 should ctl secret set system/ployz-offsite --file "$work/value"
-for name in choose ls verify; do
-	tried="$tried offsite-$name"
-	fails 'has no key that decrypts them' eve offsite $name
-	unharmed refused "\`offsite $name\`" 'sealed secrets'
-done
-tried="$tried offsite-restore"
-fails 'has no key that decrypts them' eve offsite restore pay --as evil --yes
-unharmed refused '`offsite restore`' 'sealed secrets'
+verb_fails 'offsite choose' 'has no key that decrypts them' 'sealed secrets'
+verb_fails 'offsite ls' 'has no key that decrypts them' 'sealed secrets'
+verb_fails 'offsite verify' 'has no key that decrypts them' 'sealed secrets'
+verb_fails 'offsite restore' 'has no key that decrypts them' 'sealed secrets' pay --as evil --yes
 should ctl secret rm system/ployz-offsite --yes
 verb logs 'namespace pay' pay --since 1h
 verb logs 'namespace pay' --gateway pay
@@ -230,22 +226,16 @@ verb 'route trust' 'the cluster' 192.0.2.1
 verb run 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb scale 'namespace pay' pay/web=0
 should ctl schedule add pays --cron @yearly -- restart pay
-for name in add pause resume rm run; do
-	tried="$tried schedule-$name"
-	if [ $name = add ]; then
-		fails 'lacks a scope that it needs' eve schedule add eves --every 10s -- restart pay
-	else
-		fails 'lacks a scope that it needs' eve schedule $name pays
-	fi
-	unharmed refused "\`schedule $name\`" scope
-done
+verb_fails 'schedule add' 'lacks a scope that it needs' scope eves --every 10s -- restart pay
+verb_fails 'schedule pause' 'lacks a scope that it needs' scope pays
+verb_fails 'schedule resume' 'lacks a scope that it needs' scope pays
+verb_fails 'schedule rm' 'lacks a scope that it needs' scope pays
+verb_fails 'schedule run' 'lacks a scope that it needs' scope pays
 verb 'schedule ls' works
 verb 'schedule show' works pays
 verb 'secret seal' works pay/key
 verb 'store dismiss' 'the cluster'
-tried="$tried store-repair"
-fails 'it is the only one' eve store repair m1
-unharmed refused '`store repair`' 'a single store'
+verb_fails 'store repair' 'it is the only one' 'a single store' m1
 verb top 'namespace pay' pay --once
 verb 'volume accept' works pay/data
 verb 'volume adopt' 'the cluster' evil/stolen --on m1 --from ployz.pay.data
@@ -258,19 +248,5 @@ verb 'volume rm' 'namespace pay' pay/data before --yes
 verb 'volume show' works pay/data
 verb 'volume snapshot' 'namespace pay' pay/data --name more
 verb 'volume standby' 'namespace pay' pay/data --on m2
-
-# The context verbs use no key of the cluster; the others are those of the release 6075a18a.
-others='context-add context-ls context-rm context-use
-	backup-key backup-show backup deploy-attach deploy-cancel deploy-ls deploy-show deploy-sweep deploy dev-boot dev-cut
-	dev-delay dev-heal dev-kill dev-loss dev-mesh dev-pause dev-resume dev-start dev diff dns-query doctor events help
-	image-push init join lease-break lease-ls lease-show machine-activate machine-add machine-drain machine-inspect
-	machine-invite machine-label machine-ls machine-rename machine-rm machine-rtt machine-standby ns-history ns-ls
-	ns-policy ns-rm ns-show operator-ls operator-rm plan ps quorum-plan quorum-replace quorum-set quorum-show
-	quorum-step-down recover region-ls region-rm region-set registry-login registry-logout registry-ls restore rollback
-	route-ls schema secret-ls secret-rm secret-set status store-accept store-compact store-usage uninit upgrade-plan
-	upgrade-run version'
-untried=$(ployzctl help | sed -n '/^Options/q; s/^  \([a-z][a-z-]*\( [a-z][a-z-]*\)\{0,1\}\)  .*/\1/p' | tr ' ' - |
-	grep -vxF "$(echo "$tried $others" | xargs -n 1)" | xargs)
-is "$untried" '' 'every verb since the release 6075a18a was tried'
 
 done_testing

@@ -13,6 +13,7 @@ ARCHIVE='{"namespace":"shop","volume":"data","generation":1,"id":"a"}'
 ID=sha256:$(printf '%064d' 0)
 
 # A row has the request, the keys for which it is served, and its body. The other keys are refused.
+# tests/tree/lists.t checks that no request is missing.
 cat >"$work/decisions" <<END
 leased.deploy - {$DEPLOY,"manifest":$MANIFEST}
 leased.rollback - {$DEPLOY}
@@ -25,6 +26,7 @@ leased.volume.snapshot - {$DEPLOY,"capture":{"volumes":["data"],"name":"more"}}
 leased.volume.restore - {$DEPLOY}
 leased.branch - {$DEPLOY,"manifest":$MANIFEST,"lineage":{"source":"shop"}}
 leased.recover - {$DEPLOY,"manifest":$MANIFEST}
+leased.failover - {$DEPLOY}
 leased.cancel - {$DEPLOY}
 leased.attach - {$DEPLOY}
 leased.records all {}
@@ -46,6 +48,7 @@ agentd.compare - {"original":$SECRET,"candidate":$SECRET}
 agentd.list all {"namespace":"shop"}
 agentd.logs reader {"stream":"a","namespace":"shop"}
 agentd.quotes reader {"namespace":"shop"}
+agentd.project reader {"namespace":"shop"}
 agentd.image.upload - {"namespace":"shop","image":"localhost/ployz/shop/web:0123456789abcdef"}
 agentd.image.layers - {"layers":["$ID"]}
 agentd.image.own-layers reader {"namespace":"shop","layers":["$ID"]}
@@ -60,6 +63,7 @@ agentd.volume.list all {"namespace":"shop"}
 agentd.volume.export - $ARCHIVE
 agentd.volume.import - $ARCHIVE
 agentd.volume.remove - {"namespace":"shop","volume":"data","generation":2}
+agentd.volume.accept - {"namespace":"shop","volume":"data","generation":2}
 agentd.exec - {$INSTANCE,"command":["sh","-c","echo x >/data/file"]}
 agentd.spawn - {$INSTANCE,"command":["sh","-c","echo x >/data/file"]}
 agentd.job - {$INSTANCE}
@@ -130,9 +134,6 @@ verdict() { # verdict KEY REQUEST BODY
 
 # A line has the subject, its kind, and the users that may send it.
 ployzctl --json schema | perl -MJSON::PP -lne '$_ = decode_json($_); print "$_->{subject} $_->{kind} $_->{askers}"' >"$work/subjects"
-is "$(cut -d ' ' -f 1 "$work/decisions" | sort)" \
-	"$(sed -n 's/^ployz\.v1\.<machine>\.\([^ ]*\) request .*operator.*/\1/p' "$work/subjects" | sort)" \
-	'every request of operators has a decision'
 
 within 60 is_settled || bail 'the cluster keeps changing'
 for name in $KEYS; do

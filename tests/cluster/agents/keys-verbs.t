@@ -18,6 +18,7 @@ export XDG_CONFIG_HOME="$work/config"
 
 # A row has the keys for which the command works, the verb, and its arguments. For the other keys, a daemon refuses it.
 # `unfit` means that ployzctl refuses the command, or finds nothing to do, before it requests a change.
+# tests/tree/lists.t checks that no verb is missing.
 cat >"$work/decisions" <<END
 all status -v
 all doctor
@@ -81,6 +82,7 @@ all volume-show shop/data
 - volume-snapshot shop/data --name more
 - volume-restore shop/data before --yes
 unfit volume-standby shop/data
+unfit volume-accept shop/data --yes
 - volume-export shop/data
 - volume-import shop/more -f $work/data.tar
 - volume-adopt shop/more --on $name --from other
@@ -103,6 +105,8 @@ unfit machine-add root@127.0.0.1
 - machine-invite
 unfit rebalance shop
 unfit heal
+unfit failover $name --yes
+unfit protect --yes
 all region-ls
 - region-set far disabled
 - region-rm far
@@ -140,6 +144,7 @@ reader schedule-show yearly
 - offsite-set $work/repository --recovery-file $work/recovery
 unfit offsite-backup
 unfit offsite-ls
+unfit offsite-choose --yes
 unfit offsite-verify
 unfit offsite-restore --yes
 - alert-add more --webhook http://127.0.0.1:9/more
@@ -147,12 +152,6 @@ all alert-ls
 - alert-test ops
 - alert-rm ops
 END
-# These act on this host without a key, or only run the verbs above.
-LOCAL='backup-key backup-show context-add context-ls context-rm context-use convert dev dev-cut dev-delay dev-heal dev-kill
-	dev-loss dev-pause dev-resume dev-start help init join mcp schema ui uninit version'
-
-is "$(ployzctl help | sed -n '/^Options/q; s/^  \([a-z][a-z-]*\( [a-z][a-z-]*\)\{0,1\}\)  .*/\1/p' | tr ' ' - |
-	grep -vxF "$({ cut -d ' ' -f 2 "$work/decisions" && echo "$LOCAL"; } | xargs -n 1)" | xargs)" '' 'every verb has a decision'
 
 verdict() { # verdict KEY VERB ARGUMENT…
 	verdict_key=$1 verdict_verb=$(echo "$2" | sed '/^port-forward$/!s/-/ /')
