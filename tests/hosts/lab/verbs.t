@@ -8,6 +8,8 @@
 ! reason=$(lab_obstacle) || skip_all "$reason"
 export LAB_DIR="$LAB_TMPDIR/${work##*/}-lab"
 PATH=$PWD/tests/hosts/lab:$PATH
+# The package is a need of this test. `lab up` must not make it again while other tests use it.
+export MAKELEVEL=1
 at_end 'lab down'
 
 # echoes COUNT: prints the round trip of each answer from m2 to m1, in milliseconds.
