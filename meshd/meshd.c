@@ -151,6 +151,10 @@ void meshd_free(struct meshd *meshd)
 		change_free_all(meshd->tracker);
 		planning_free_all(meshd->tracker);
 		verify_free_all(meshd->tracker);
+		tracker_stop(meshd->tracker);
+		saved_free_all(meshd->tracker);
+		repair_free(meshd->tracker);
+		scrub_free(meshd->tracker);
 	}
 	tracker_free(meshd);
 	store_users_free(meshd->store_users);

@@ -9,7 +9,7 @@
 #include "lib/model/manifest-container.h"
 #include "lib/model/path.h"
 #include "lib/model/privileges.h"
-#include "lib/model/route.h"
+#include "lib/model/route-key.h"
 
 #define SERVICES_MAX 1000
 #define NO_FIELD "is allowed only in `env` and `files`; give the route a secret of its own"

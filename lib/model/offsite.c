@@ -4,8 +4,6 @@
 #include <time.h>
 
 #include "lib/base/str.h"
-#include "lib/model/descent.h"
-#include "lib/model/mounts.h"
 #include "lib/model/unfinished.h"
 
 #define TIME_FIELD(type, member, ...) \
@@ -165,15 +163,6 @@ bool offsite_has_volume(const struct offsite_state *state, const char *ns, const
 	return offsite_copy_of(state, ns, volume, &copy);
 }
 
-bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
-			const struct head_volume *record)
-{
-	struct offsite_copy copy;
-
-	return offsite_copy_of(state, ns, record->name, &copy) && copy.epoch &&
-	       descent_of_epoch(record, copy.epoch) == DESCENT_EARLIER;
-}
-
 bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b)
 {
 	return a && b && streq(a->repository, b->repository) && a->since_s == b->since_s;
@@ -248,18 +237,4 @@ char *offsite_time(int64_t time_s)
 	if (gmtime_r(&time, &parts))
 		strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &parts);
 	return xstrdup(text);
-}
-
-char **offsite_host_paths(const struct manifest *manifest)
-{
-	char **paths = NULL;
-
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (size_t j = 0; j < manifest->services[i].n_mounts; j++) {
-			const struct mount *mount = &manifest->services[i].mounts[j];
-
-			if (host_path_holds_data(mount->bind) && !mount->readonly)
-				strv_push_unique(&paths, xstrdup(mount->bind));
-		}
-	return paths;
 }

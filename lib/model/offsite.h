@@ -114,10 +114,6 @@ struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const 
 bool offsite_copy_of(const struct offsite_state *state, const char *ns, const char *volume,
 		     struct offsite_copy *ret);
 bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume);
-/* Whether the volume was created or imported after the last backup of its name, which may therefore
- * have other data. */
-bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
-			const struct head_volume *record);
 /* In the next two, either state may be NULL. */
 bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b);
 /* Whether the status lacks backups that `logged`, the entry in PLOYZ_INTENT, has. */
@@ -128,7 +124,5 @@ void offsite_catch_up(struct offsite_state **status, const struct offsite_state 
 char *offsite_fork_step(const char *rival);
 /* Returns RFC 3339 without a fraction. The caller owns the text. */
 char *offsite_time(int64_t time_s);
-/* Returns the host paths to which a service may write data. The caller owns the list. */
-char **offsite_host_paths(const struct manifest *manifest);
 
 #endif

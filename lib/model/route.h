@@ -3,18 +3,9 @@
 #define PLOYZ_MODEL_ROUTE_H
 
 #include "lib/model/namespace.h"
+#include "lib/model/route-key.h"
 #include "lib/model/watermark.h"
 
-/* Returns a route's cluster-wide key, such as `shop.example/api` or `tcp/5432`. The caller frees
- * it. */
-char *route_key_http(const char *host, const char *path);
-char *route_key_tcp(int64_t listen);
-
-/* Encodes a key as a single subject token: bytes other than letters, digits, `-` and `_` become
- * %XX. The caller frees the result. */
-char *route_token(const char *key);
-/* Maximum length of a route token, which becomes part of the subject of the route's claim. */
-#define ROUTE_TOKEN_MAX 1024
 /* Reverses route_token(). Returns NULL for an invalid token; the caller frees the result. */
 char *route_token_decode(const char *token);
 

@@ -124,6 +124,8 @@ void *batch_answer(const struct batch *batch, const char *machine, enum direct_v
 struct tracker;
 /* Reads quorum.json. Returns 0, or a negative errno after logging the reason. */
 int tracker_start(struct meshd *meshd, const struct direct_endpoint *endpoints);
+/* Ends the exchanges with other machines. Call it once, before tracker_free(). */
+void tracker_stop(struct tracker *tracker);
 void tracker_free(struct meshd *meshd);
 /* Saves and applies a changed copy of the note, and takes ownership of the copy. Returns 0, or a
  * negative errno with `failure` set, in which case the current note is unchanged. */

@@ -590,19 +590,20 @@ int tracker_start(struct meshd *meshd, const struct direct_endpoint *endpoints)
 	return 0;
 }
 
+void tracker_stop(struct tracker *tracker)
+{
+	batch_free(tracker->syncing);
+	direct_free(tracker->direct);
+	uplink_free(tracker->uplink);
+}
+
 void tracker_free(struct meshd *meshd)
 {
 	struct tracker *tracker = meshd->tracker;
 
 	if (!tracker)
 		return;
-	batch_free(tracker->syncing);
-	direct_free(tracker->direct);
-	uplink_free(tracker->uplink);
-	saved_free_all(tracker);
 	dispute_free(tracker);
-	repair_free(tracker);
-	scrub_free(tracker);
 	lease_watch_free(tracker->leases);
 	timer_free(tracker->tick);
 	quorum_note_free(tracker->note);

@@ -98,16 +98,23 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
 
 /* --- secret.c */
 
+/* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
+ * after printing an error. */
+int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
+/* Each of these functions runs a session and returns its exit code. */
+int secret_input_store(const struct secret_input *set);
+int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
+int secret_list(struct ployzctl *ctl, const char *ns, bool registries);
+extern const struct verb_options options_secret_set;
+int verb_secret_set(struct ployzctl *ctl, const struct command *command);
+int verb_secret_ls(struct ployzctl *ctl, const struct command *command);
+int verb_secret_seal(struct ployzctl *ctl, const struct command *command);
+int verb_secret_rm(struct ployzctl *ctl, const struct command *command);
+
+/* --- secret-input.c */
+
 /* More versions of one secret than a recovery can plausibly lose. */
 #define SECRET_VERSIONS_SKIPPED 1000
-
-/* Reads the release whose versions of secrets are running. The caller owns *ret, which is NULL if
- * the store has lost that release. */
-int secrets_running_release(struct ployzctl *ctl, const struct head *head, struct release **ret,
-			    struct failure *failure);
-
-/* Warns if a secret of a branch has no effect on its manifest. */
-void secret_warn_unused(const struct manifest *manifest, const char *name);
 
 /* A value that is being stored as the next version of a secret. */
 struct secret_input {
@@ -118,21 +125,19 @@ struct secret_input {
 	bool raw;	       /* keep every byte of the file */
 	char *const *known_to; /* as in struct secret_version; borrowed */
 };
+/* Reads the release whose versions of secrets are running. The caller owns *ret, which is NULL if
+ * the store has lost that release. */
+int secrets_running_release(struct ployzctl *ctl, const struct head *head, struct release **ret,
+			    struct failure *failure);
+/* Warns if a secret of a branch has no effect on its manifest. */
+void secret_warn_unused(const struct manifest *manifest, const char *name);
 void secret_input_clear(struct secret_input *set);
-/* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
- * after printing an error. */
-int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
-/* Stores the value in the open session. The caller owns *ret. Returns like secret_input_read(). */
+/* Sends secret.set or secret.rm. The caller owns *ret. Returns 0, or an exit code after printing an
+ * error. */
+int secret_send_change(struct ployzctl *ctl, enum subject_id subject, const void *request,
+		       struct secret_stored **ret);
+/* Stores the value in the open session. The caller owns *ret. Returns like secret_send_change(). */
 int secret_input_send(const struct secret_input *set, struct secret_stored **ret);
-/* Each of these functions runs a session and returns its exit code. */
-int secret_input_store(const struct secret_input *set);
-int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
-int secret_list(struct ployzctl *ctl, const char *ns, bool registries);
-extern const struct verb_options options_secret_set;
-int verb_secret_set(struct ployzctl *ctl, const struct command *command);
-int verb_secret_ls(struct ployzctl *ctl, const struct command *command);
-int verb_secret_seal(struct ployzctl *ctl, const struct command *command);
-int verb_secret_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- registry.c */
 

@@ -46,6 +46,10 @@ struct quorum_task {
 /* Makes the change in an open session, after any that another command has begun. Returns the exit
  * code. */
 int quorum_task_run(const struct quorum_task *task);
+/* The `confirm` of a recovery: prints what the mirrors lack, and asks. */
+int quorum_confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan *plan);
+/* Runs `recover`, with its question, in an open session. Returns the exit code. */
+int quorum_recover(struct ployzctl *ctl);
 
 /* --- quorum.c */
 
@@ -57,8 +61,6 @@ int verb_quorum_replace(struct ployzctl *ctl, const struct command *command);
 int verb_quorum_step_down(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_recover;
 int verb_recover(struct ployzctl *ctl, const struct command *command);
-/* Runs `recover`, with its question, in an open session. Returns the exit code. */
-int quorum_recover(struct ployzctl *ctl);
 int verb_upgrade_plan(struct ployzctl *ctl, const struct command *command);
 
 /* --- custody-summary.c */

@@ -203,3 +203,46 @@ int quorum_task_run(const struct quorum_task *task)
 	}
 	return code;
 }
+
+int quorum_confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan *plan)
+{
+	static const char *const warnings[] = {
+		"Entries missing from these mirrors will be lost permanently, even if the old "
+		"stores come back.",
+		"Make sure that the old stores are down, not just cut off from this machine.",
+		NULL,
+	};
+	static const char *const replacing[] = {
+		"The new store replaces the running one. Entries that only the running store has "
+		"will be lost permanently.",
+		NULL,
+	};
+	bool contradicted = false;
+	int code = EXIT_DONE;
+
+	for (size_t i = 0; i < plan->n_machines; i++)
+		contradicted |= plan->machines[i].probe && plan->machines[i].probe->contradicts;
+	if (ctl->options.json) {
+		session_json(&quorum_plan_schema, plan);
+	} else {
+		recover_table(stdout, plan, time_now_usec());
+		for (size_t i = 0; i < plan->n_machines; i++)
+			if (!plan->machines[i].probe)
+				terminal_line(
+					stdout,
+					"machine %s does not answer: its mirrors may be fresher",
+					plan->machines[i].name);
+	}
+	fflush(stdout);
+	session_confirm_warned(ctl->options.yes, contradicted ? replacing : warnings,
+			       "Create a new store on this machine?", "recover the store", &code);
+	return code;
+}
+
+int quorum_recover(struct ployzctl *ctl)
+{
+	return quorum_task_run(&(struct quorum_task){ .ctl = ctl,
+						      .request.verb = QUORUM_RECOVER,
+						      .confirm = quorum_confirm_recovery,
+						      .quiet = true });
+}

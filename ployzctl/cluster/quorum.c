@@ -112,41 +112,6 @@ static int show_upgrade(const struct ployzctl *ctl, const struct quorum_plan *pl
 	return report_problem(ctl, plan, "fix this before the upgrade");
 }
 
-static int confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan *plan)
-{
-	static const char *const warnings[] = {
-		"Entries missing from these mirrors will be lost permanently, even if the old "
-		"stores come back.",
-		"Make sure that the old stores are down, not just cut off from this machine.",
-		NULL,
-	};
-	static const char *const replacing[] = {
-		"The new store replaces the running one. Entries that only the running store has "
-		"will be lost permanently.",
-		NULL,
-	};
-	bool contradicted = false;
-	int code = EXIT_DONE;
-
-	for (size_t i = 0; i < plan->n_machines; i++)
-		contradicted |= plan->machines[i].probe && plan->machines[i].probe->contradicts;
-	if (ctl->options.json) {
-		session_json(&quorum_plan_schema, plan);
-	} else {
-		recover_table(stdout, plan, time_now_usec());
-		for (size_t i = 0; i < plan->n_machines; i++)
-			if (!plan->machines[i].probe)
-				terminal_line(
-					stdout,
-					"machine %s does not answer: its mirrors may be fresher",
-					plan->machines[i].name);
-	}
-	fflush(stdout);
-	session_confirm_warned(ctl->options.yes, contradicted ? replacing : warnings,
-			       "Create a new store on this machine?", "recover the store", &code);
-	return code;
-}
-
 /* --- the verbs */
 
 /* Prints the plan of a request with `print`, which returns the exit code. */
@@ -229,19 +194,11 @@ int verb_recover(struct ployzctl *ctl, const struct command *command)
 	const struct quorum_task task = {
 		.ctl = ctl,
 		.request = { .verb = QUORUM_RECOVER, .machine = options->from },
-		.confirm = confirm_recovery,
+		.confirm = quorum_confirm_recovery,
 	};
 	const int code = options->from ? machine_argument(options->from) : 0;
 
 	return code ? code : change(&task);
-}
-
-int quorum_recover(struct ployzctl *ctl)
-{
-	return quorum_task_run(&(struct quorum_task){ .ctl = ctl,
-						      .request.verb = QUORUM_RECOVER,
-						      .confirm = confirm_recovery,
-						      .quiet = true });
 }
 
 int verb_upgrade_plan(struct ployzctl *ctl, _unused_ const struct command *command)

@@ -27,6 +27,9 @@ int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id 
 int replica_open_on(struct ployzctl *ctl, const char *machine, enum subject_id subject,
 		    const void *request, bool *ret_directory, struct failure *failure);
 void replica_clear(struct replica *replica);
+/* Refuses a service whose replicas cannot be set. Returns 0, or an exit code after printing an
+ * error that quotes `word`. */
+int scale_check(const struct service *service, const char *word);
 
 /* --- tool.c: a program at the other end of a pipe */
 
@@ -111,9 +114,6 @@ int verb_cp(struct ployzctl *ctl, const struct command *command);
 int verb_port_forward(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_redeploy;
 int verb_restart(struct ployzctl *ctl, const struct command *command);
-/* Refuses a service whose replicas cannot be set. Returns 0, or an exit code after printing an
- * error that quotes `word`. */
-int scale_check(const struct service *service, const char *word);
 int verb_scale(struct ployzctl *ctl, const struct command *command);
 int verb_ns_manifest(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_image_push;

@@ -108,3 +108,19 @@ int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id 
 	explain_version(ctl, failure);
 	return r;
 }
+
+int scale_check(const struct service *service, const char *word)
+{
+	_cleanup_free_ char *pause =
+		xasprintf("to stop its runs, run `ployzctl schedule pause %.*s`",
+			  (int)strcspn(word, "="), word);
+
+	if (service->schedule)
+		return session_refuse(FAILURE_REFUSED, pause,
+				      "cannot scale %s: the service is a job", word);
+	if (service->replicas == REPLICAS_GLOBAL)
+		return session_refuse(FAILURE_REFUSED,
+				      "deploy a manifest with a number of `replicas`",
+				      "cannot scale %s: the service is global", word);
+	return 0;
+}

@@ -133,22 +133,6 @@ int verb_restart(struct ployzctl *ctl, const struct command *command)
 	return run(ctl, command->words, TARGET_NAMESPACE | TARGET_SERVICE, restart);
 }
 
-int scale_check(const struct service *service, const char *word)
-{
-	_cleanup_free_ char *pause =
-		xasprintf("to stop its runs, run `ployzctl schedule pause %.*s`",
-			  (int)strcspn(word, "="), word);
-
-	if (service->schedule)
-		return session_refuse(FAILURE_REFUSED, pause,
-				      "cannot scale %s: the service is a job", word);
-	if (service->replicas == REPLICAS_GLOBAL)
-		return session_refuse(FAILURE_REFUSED,
-				      "deploy a manifest with a number of `replicas`",
-				      "cannot scale %s: the service is global", word);
-	return 0;
-}
-
 static int scale(_unused_ struct redeploy *redeploy, struct service *service, const char *word,
 		 const struct target *target)
 {

@@ -73,14 +73,22 @@ void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
 
 /* --- standby-all.c */
 
+extern const struct verb_options options_volume_standby;
+int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
+
+/* --- standby-survey.c */
+
 /* Adds a site for each volume of the head. The inventory has the states of its copies. */
 int standbys_survey(struct ployzctl *ctl, const struct timetable *timetable,
 		    struct inventory *inventory, const struct head *head,
 		    struct standby_sites *sites);
 void standby_sites_clear(struct standby_sites *sites);
+struct standby_options {
+	char *on;
+	uint64_t rate;
+	bool all;
+};
 int standby_check_arguments(const struct command *command);
-extern const struct verb_options options_volume_standby;
-int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
 
 /* --- accept.c */
 
@@ -173,9 +181,6 @@ extern const struct verb_options options_promote;
 int verb_promote(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_migrate;
 int verb_migrate(struct ployzctl *ctl, const struct command *command);
-/* Runs `task` as a rollback without data and without questions, and returns the exit code. The
- * caller sets its `ctl`, `approved` and `plan_seq`. */
-int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to);
 extern const struct verb_options options_rollback;
 int verb_rollback(struct ployzctl *ctl, const struct command *command);
 

@@ -1,4 +1,4 @@
-/* The values of the revision to which a rollback returns. */
+/* The deploy task of a rollback, and the values of the revision to which it returns. */
 #ifndef PLOYZ_PLOYZCTL_ROLLBACK_VALUES_H
 #define PLOYZ_PLOYZCTL_ROLLBACK_VALUES_H
 
@@ -17,5 +17,16 @@ void rollback_values_clear(struct rollback_values *r);
  * nothing. Returns 0, or an exit code after printing an error. */
 int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,
 			  const struct revisions *revisions);
+
+/* --- rollback-task.c */
+
+/* Makes `task` the rollback to the first of the revisions. */
+int rollback_prepare(struct deploy_task *task, const char *ns, const struct revisions *revisions,
+		     struct rollback_values *values);
+/* Makes the task a deploy of the changed manifest. */
+int rollback_prepare_changed(struct deploy_task *task, const struct values *values);
+/* Runs `task` as a rollback without data and without questions, and returns the exit code. The
+ * caller sets its `ctl`, `approved` and `plan_seq`. */
+int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to);
 
 #endif

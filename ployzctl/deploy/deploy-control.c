@@ -142,30 +142,6 @@ int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command)
 
 /* --- sweep, one namespace at a time */
 
-int sweep_run(struct ployzctl *ctl, char *ns, bool shared)
-{
-	_cleanup_free_ char *deploy = id_new();
-	const struct deploy_request request = {
-		.deploy = deploy,
-		.ns = ns,
-		.verb = (char *)"sweep",
-		.from = (char *)ctl->machine,
-		.plan_seq = -1,
-	};
-	const struct follow_options options = {
-		.request = &request,
-		.subject = SUBJECT_SWEEP,
-		.deploy = deploy,
-		.ns = ns,
-		.machine = ctl->machine,
-		.verbose = ctl->options.verbose,
-		.report = true,
-		.shared = shared,
-	};
-
-	return follow_run(ctl, &options, NULL);
-}
-
 /* Returns the first exit code that is not 0. */
 static int sweep_pending(struct ployzctl *ctl)
 {

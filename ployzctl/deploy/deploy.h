@@ -91,6 +91,8 @@ enum outcome_found outcome_log_result(const struct outcome_log *log, uint64_t op
 void outcome_log_apply(const struct outcome_log *log, struct deploy *record);
 /* Prints what a deploy that did not commit has changed, if anything. */
 void outcome_effects(FILE *to, const struct deploy *record);
+/* Prints the volumes of a namespace without services on stderr, if it has any. */
+void ns_note_volumes(const struct head *head);
 
 /* --- live.c: display of a deploy's progress */
 
@@ -254,6 +256,11 @@ struct revisions {
 int revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
 		   struct revisions *ret, struct failure *failure);
 void revisions_clear(struct revisions *revisions);
+/* Reads and compares two revisions. The caller clears both results in every case. Returns like
+ * await_answer(). */
+int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2],
+		   struct revisions *ret_revisions, struct differences *ret,
+		   struct failure *failure);
 
 /* --- difference-lines.c */
 
@@ -334,9 +341,12 @@ int mistakes_confirm_rollback(struct deploy_task *task);
 extern const struct verb_options options_control, options_sweep;
 int verb_deploy_attach(struct ployzctl *ctl, const struct command *command);
 int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command);
+int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
+
+/* --- sweep.c */
+
 /* Sweeps one namespace, and returns the exit code. See struct follow_options for `shared`. */
 int sweep_run(struct ployzctl *ctl, char *ns, bool shared);
-int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
 
 /* --- deploys.c */
 
@@ -345,11 +355,6 @@ int verb_deploy_show(struct ployzctl *ctl, const struct command *command);
 
 /* --- diff.c */
 
-/* Reads and compares two revisions. The caller clears both results in every case. Returns like
- * await_answer(). */
-int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2],
-		   struct revisions *ret_revisions, struct differences *ret,
-		   struct failure *failure);
 int verb_diff(struct ployzctl *ctl, const struct command *command);
 
 /* --- ns-gather.c: the int functions return like await_answer(), and the caller clears `ret` in
@@ -390,8 +395,6 @@ void ns_history_clear(struct ns_history *history);
 int verb_ns_ls(struct ployzctl *ctl, const struct command *command);
 int verb_ns_show(struct ployzctl *ctl, const struct command *command);
 int verb_ns_history(struct ployzctl *ctl, const struct command *command);
-/* Prints the volumes of a namespace without services on stderr, if it has any. */
-void ns_note_volumes(const struct head *head);
 
 /* --- policy.c */
 

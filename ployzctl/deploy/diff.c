@@ -22,35 +22,6 @@ static void print_text(const char *ns, const struct revision *revisions,
 	differences_print(stdout, differences);
 }
 
-/* A revision that never had a manifest is treated as empty. A revision whose manifest was dropped
- * from the store cannot be compared. */
-int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2],
-		   struct revisions *ret_revisions, struct differences *ret,
-		   struct failure *failure)
-{
-	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", ns);
-	const struct revision *both = ret_revisions->items;
-	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = ctl, .ns = ns };
-	const int r = revisions_read(ctl, ns, wanted, 2, ret_revisions, failure);
-
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < 2; i++)
-		if (!both[i].content && both[i].release)
-			return failure_set(
-				failure, FAILURE_NOT_FOUND, hint,
-				"cannot compare revision %lld of namespace %s: its manifest is "
-				"no longer kept",
-				(long long)both[i].number, ns);
-	release_diff(both[0].content, both[1].content, DIFF_VALUES, ret);
-	if (both[0].content && both[1].content)
-		compare_drop_unchanged(&(struct values){ .manifest = both[1].content->manifest,
-							 .reader = &reader,
-							 .committed = both[0].content->manifest },
-				       ret);
-	return 0;
-}
-
 int verb_diff(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -226,3 +226,20 @@ const char *outcome_noun(FILE *to, const char *verb)
 {
 	return streq(verb, VERB_SNAPSHOT) && fit_is_screen(to) ? "copy" : "deploy";
 }
+
+void ns_note_volumes(const struct head *head)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		strbuf_printf(&text, "%s%s on machine %s%s", i ? ", " : "", volume->name,
+			      volume->machine, volume->uncommitted ? " (uncommitted)" : "");
+	if (!text.size)
+		return;
+	fflush(stdout);
+	terminal_line(stderr,
+		      "namespace %s has no services, and keeps its volumes: %s; to delete them, "
+		      "run `ployzctl ns rm %s --volumes`",
+		      head->ns, text.text, head->ns);
+}

@@ -1,4 +1,5 @@
 /* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
+#include "lib/model/offsite-gaps.h"
 #include "lib/model/unfinished.h"
 #include "ployzctl/diagnosis/diagnosis.h"
 

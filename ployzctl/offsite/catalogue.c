@@ -1,4 +1,5 @@
 /* The catalogue of a backup: its schema and its tags, and how it is found and read. */
+#include "lib/model/offsite-gaps.h"
 #include "ployzctl/offsite/save.h"
 
 #define SHORT_ID "%.8s"

@@ -1,5 +1,6 @@
 /* Adds to an overview the machines, and the namespaces with their services, routes and volumes
  * (pure). */
+#include "lib/model/offsite-gaps.h"
 #include "lib/model/offsite.h"
 #include "ployzctl/overview/overview.h"
 

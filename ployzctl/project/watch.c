@@ -2,6 +2,7 @@
 #include "ployzctl/project/watch.h"
 
 #include "ployzctl/data/data.h"
+#include "ployzctl/data/rollback-values.h"
 
 #define SECOND_USEC 1000000ULL
 #define DURATION_MAX_USEC (24 * 3600 * SECOND_USEC)

@@ -1,4 +1,5 @@
 /* Gathers the report of `ployzctl doctor`, and reduces it to what a page cannot read in the log. */
+#include "lib/model/offsite-gaps.h"
 #include "lib/model/offsite.h"
 #include "lib/model/tls.h"
 #include "ployzctl/ui/ui.h"
