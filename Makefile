@@ -81,7 +81,7 @@ override LDFLAGS += $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/nul
 KNOT_LIBS ?= -lknot
 LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -lm -pthread
 
-LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c))
+LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
 # tests/unit/PROGRAM/NAME.c and tests/unit/libployz/NAME.c are TAP programs.
 TEST_SOURCES := $(wildcard $(patsubst %,tests/unit/%/*.c,$(PROGRAMS) libployz))
@@ -121,15 +121,15 @@ $(BUILD)/%.o: %.c
 $(patsubst %.c,$(BUILD)/%.o,$(shell grep -rlsF --include='*.c' PLOYZ_VERSION lib tests $(PROGRAMS))): debian/changelog
 
 # The assembler includes these files, so neither the compiler nor ccache knows them.
-$(BUILD)/ployzctl/ui/assets.o $(BUILD)/ployzctl/setup/remote.o: export CCACHE_DISABLE := yes
-$(BUILD)/ployzctl/ui/assets.o: $(wildcard ployzctl/ui/page/*)
-$(BUILD)/ployzctl/setup/remote.o: ployzctl/setup/remote.sh
+$(BUILD)/ployzctl/report/ui/assets.o $(BUILD)/ployzctl/cluster/setup/remote.o: export CCACHE_DISABLE := yes
+$(BUILD)/ployzctl/report/ui/assets.o: $(wildcard ployzctl/report/ui/page/*)
+$(BUILD)/ployzctl/cluster/setup/remote.o: ployzctl/cluster/setup/remote.sh
 
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
 # The objects of a program's directory and its subdirectories.
-objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
+objects = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)/*.c $(1)/*/*.c $(1)/*/*/*.c))
 
 $(BINARIES): $(BUILD)/bin/%: $$(call objects,$$*) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
@@ -156,7 +156,7 @@ $(NEXT)/lib/base/features.def: lib/base/features.def tests/lib/next/features.def
 	@mkdir -p $(@D) && cat $^ >$@
 $(NEXT)/feature.c: lib/base/feature.c
 	@install -D -m 644 $< $@
-$(NEXT)/manifest.c: tests/lib/next/manifest.sed lib/model/manifest.c
+$(NEXT)/manifest.c: tests/lib/next/manifest.sed lib/model/manifest/manifest.c
 	@mkdir -p $(@D) && sed -f $^ >$@
 $(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
 	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
@@ -184,7 +184,8 @@ $(BUILD)/tool/switch: $(addprefix $(BUILD)/,tests/tool/switch.o ployzctl/dev/lan
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(call objects,ployzctl/compose) $(BUILD)/ployzctl/key-files.o $(BUILD)/libployz.a
+$(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(filter-out %/shorthand.o,$(call objects,ployzctl/client/compose)) \
+		$(BUILD)/ployzctl/core/key-files.o $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
@@ -220,13 +221,13 @@ $(FUZZ)/obj/%.o: %.c Makefile
 
 $(foreach program,$(PROGRAMS),$(FUZZ)/obj/$(program)/$(program).o): FUZZ_MAIN := -Dmain=program_main -Wno-missing-prototypes
 
-$(FUZZ)/obj/libployz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard lib/*/*.c))
+$(FUZZ)/obj/libployz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
 $(FUZZ)/obj/fuzz.a: $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard tests/unit/fuzz/lib/*.c))
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
-fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c $(1)/*/*.c))
+fuzz_objects = $(patsubst %.c,$(FUZZ)/obj/%.o,$(wildcard $(1)/*.c $(1)/*/*.c $(1)/*/*/*.c))
 $(patsubst %,$(FUZZ)/obj/%.a,$(PROGRAMS)): $(FUZZ)/obj/%.a: $$(call fuzz_objects,$$*)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
 
@@ -312,13 +313,13 @@ install-client: $(BUILD)/bin/ployzctl
 	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/ployzctl
 	install -D -m 644 man/ployzctl.1 $(DESTDIR)$(PREFIX)/share/man/man1/ployzctl.1
 	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
-	install -D -m 644 ployzctl/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
+	install -D -m 644 ployzctl/meta/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
 	$(foreach file,$(wildcard docs/*.md docs/images/*),install -D -m 644 $(file) $(DESTDIR)$(PREFIX)/share/doc/ployz/$(file) &&) :
-	install -D -m 644 ployzctl/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl
-	install -D -m 644 ployzctl/completion/_ployzctl \
+	install -D -m 644 ployzctl/meta/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl
+	install -D -m 644 ployzctl/meta/completion/_ployzctl \
 		$(DESTDIR)$(PREFIX)/share/zsh/$(if $(filter /usr,$(PREFIX)),vendor-completions,site-functions)/_ployzctl
-	install -D -m 644 ployzctl/completion/ployzctl.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/ployzctl.fish
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/ployz/schemas $(wildcard ployzctl/schema/*.json)
+	install -D -m 644 ployzctl/meta/completion/ployzctl.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/ployzctl.fish
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/ployz/schemas $(wildcard ployzctl/meta/schema/*.json)
 
 install: all install-client
 	install -d $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples

@@ -6,7 +6,7 @@
  * variables that the operator's containers get. */
 #include "agentd/reseal.h"
 
-#include "lib/model/tls.h"
+#include "lib/model/gateway/tls.h"
 
 #include <sodium.h>
 #include <sys/queue.h>

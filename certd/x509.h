@@ -4,7 +4,7 @@
 
 #include <openssl/x509v3.h>
 
-#include "lib/model/tls.h"
+#include "lib/model/gateway/tls.h"
 #include "lib/ployz.h"
 
 #define HOUR_S 3600LL

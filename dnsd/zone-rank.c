@@ -2,7 +2,7 @@
  */
 #include "dnsd/zone.h"
 
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 
 /* Candidates follow the committed setting of their service. */
 static void mark_far(const struct zone *zone, const struct head *head, const struct map *services)

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "lib/base/address.h"
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 
 static size_t bucket_of(uint32_t address)
 {

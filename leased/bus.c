@@ -9,7 +9,7 @@
 #include "leased/sharing.h"
 
 #include "lib/daemon/health.h"
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 static int check_manifest(const struct deploy_request *request, struct failure *failure)
 {

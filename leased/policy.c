@@ -2,9 +2,9 @@
  * routes, or the trusted proxies; all by compare-and-set. */
 #include "leased/leased.h"
 
-#include "lib/model/pause.h"
-#include "lib/model/policy.h"
-#include "lib/model/trust.h"
+#include "lib/model/gateway/pause.h"
+#include "lib/model/gateway/trust.h"
+#include "lib/model/manifest/policy.h"
 
 /* Time limit for the write: short because the operator is waiting, but long enough for a leader
  * election in the store (up to 8 s). */

@@ -6,7 +6,7 @@
  * together exceed the quota. */
 #include "leased/leased.h"
 
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
 #include "lib/store/streams.h"
 
 struct quota {

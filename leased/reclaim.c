@@ -3,7 +3,7 @@
  * leased reads the sizes itself, so that a deploy waits for meshd only if there is work for it. */
 #include "leased/leased.h"
 
-#include "lib/model/store.h"
+#include "lib/model/cluster/store.h"
 #include "lib/store/streams.h"
 
 /* Allows for meshd's measurement of the store, and for its wait until the entries are dropped. */

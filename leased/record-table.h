@@ -2,7 +2,7 @@
 #ifndef PLOYZ_LEASED_RECORD_TABLE_H
 #define PLOYZ_LEASED_RECORD_TABLE_H
 
-#include "lib/model/record-index.h"
+#include "lib/model/namespace/record-index.h"
 #include "lib/ployz.h"
 
 /* --- record-table.c (pure) */

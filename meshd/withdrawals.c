@@ -2,7 +2,7 @@
  * record. */
 #include "meshd/meshd.h"
 
-#include "lib/model/invite.h"
+#include "lib/model/cluster/invite.h"
 
 struct withdrawal {
 	LIST_ENTRY(withdrawal) link;

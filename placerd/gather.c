@@ -2,7 +2,7 @@
  * planner. */
 #include "placerd/placerd.h"
 
-#include "lib/model/assumption.h"
+#include "lib/model/namespace/assumption.h"
 
 struct gathering {
 	LIST_ENTRY(gathering) entry;

@@ -5,7 +5,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "lib/model/firewall.h"
+#include "lib/model/cluster/firewall.h"
 #include "placerd/placerd.h"
 
 #define PROC_FILE_MAX (16u * 1024 * 1024)

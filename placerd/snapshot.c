@@ -2,8 +2,8 @@
  * store's leader. */
 #include "placerd/placerd.h"
 
-#include "lib/model/offsite.h"
-#include "lib/model/pause.h"
+#include "lib/model/gateway/pause.h"
+#include "lib/model/recovery/offsite.h"
 
 struct snapshot_reading {
 	char *ns;      /* the planned namespace; NULL: all */

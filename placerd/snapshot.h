@@ -2,8 +2,8 @@
 #ifndef PLOYZ_PLACERD_SNAPSHOT_H
 #define PLOYZ_PLACERD_SNAPSHOT_H
 
-#include "lib/model/liveness.h"
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
+#include "lib/model/rules/liveness.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
 

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "lib/base/base.h"
-#include "lib/model/volume-job.h"
+#include "lib/model/transfer/volume-job.h"
 
 /* Paths in the sandbox. rsync can send a directory without its entries only by its name, so each
  * volume is mounted under the same name in a directory of its own. */

@@ -1,10 +1,10 @@
 /* Build (pure): builds the routing table from a view. */
 #include "routed/table.h"
-#include "lib/model/restarted.h"
+#include "lib/model/rules/restarted.h"
 
-#include "lib/model/fallback.h"
-#include "lib/model/path.h"
-#include "lib/model/pause.h"
+#include "lib/model/gateway/pause.h"
+#include "lib/model/manifest/path.h"
+#include "lib/model/rules/fallback.h"
 
 #include <assert.h>
 

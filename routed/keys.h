@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "lib/model/tls.h"
+#include "lib/model/gateway/tls.h"
 #include "routed/haproxy.h"
 
 /* --- keys.c: reads certd's supply, and writes the files that HAProxy loads at its start */

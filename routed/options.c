@@ -5,7 +5,7 @@
 #include "routed/table.h"
 
 #include "lib/base/address.h"
-#include "lib/model/tls.h"
+#include "lib/model/gateway/tls.h"
 
 #define LIST_ID_LENGTH 16
 #define NIBBLE_BITS 4

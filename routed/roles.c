@@ -2,7 +2,7 @@
  * that this works without routed and the store. */
 #include "routed/table.h"
 
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 
 #define CHECKS(interval)                                                    \
 	" check inter " interval " fastinter 1s downinter 1s rise 1 fall 1" \

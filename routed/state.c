@@ -3,7 +3,7 @@
  */
 #include "routed/table.h"
 
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 static enum gateway_state state_of(const struct view *view, const struct member *self)
 {

@@ -1,7 +1,7 @@
 /* Table (pure): the schema of table.json, and lookups in the routing table. */
 #include "routed/table.h"
 
-#include "lib/model/path.h"
+#include "lib/model/manifest/path.h"
 
 const char *const kind_names[] = { "http", "tcp", NULL };
 const char *const server_state_names[] = { "down", "drain", "held", "ready", NULL };

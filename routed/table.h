@@ -3,7 +3,7 @@
 #ifndef PLOYZ_ROUTED_TABLE_H
 #define PLOYZ_ROUTED_TABLE_H
 
-#include "lib/model/trust.h"
+#include "lib/model/gateway/trust.h"
 #include "lib/ployz.h"
 #include "lib/store/claims.h"
 

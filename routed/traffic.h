@@ -3,7 +3,7 @@
 #ifndef PLOYZ_ROUTED_TRAFFIC_H
 #define PLOYZ_ROUTED_TRAFFIC_H
 
-#include "lib/model/traffic.h"
+#include "lib/model/gateway/traffic.h"
 #include "routed/haproxy.h"
 
 #define SAMPLE_USEC (TRAFFIC_SAMPLE_MS * 1000ULL)

@@ -1,7 +1,7 @@
 /* Follows the alerts and their sealed URLs, and serves the requests that change and test them. */
 #include "timerd/timerd.h"
 
-#include "lib/model/privileges.h"
+#include "lib/model/manifest/privileges.h"
 
 #define CHECK_USEC (40 * SECOND_USEC) /* time limit of a check with its messages */
 #define ERROR_BYTES 200

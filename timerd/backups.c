@@ -6,7 +6,7 @@
 #include "timerd/timerd.h"
 
 #include "lib/base/file.h"
-#include "lib/model/offsite.h"
+#include "lib/model/recovery/offsite.h"
 
 #define ENTRY_MAX_BYTES (1 << 20)
 #define ANSWER_USEC (3 * SECOND_USEC) /* a request waits this long for the entry */

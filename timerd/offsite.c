@@ -4,7 +4,7 @@
 
 #include "timerd/timerd.h"
 
-#include "lib/model/unfinished.h"
+#include "lib/model/recovery/unfinished.h"
 
 #define TRANSFERS_MAX 16
 #define ANSWER_PIECE_BYTES ((size_t)128 * 1024) /* arrives in time also over a slow link */

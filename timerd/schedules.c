@@ -1,7 +1,7 @@
 /* Serves the requests that add, change and run a schedule, and that read the output of a run. */
 #include "timerd/timerd.h"
 
-#include "lib/model/offsite.h"
+#include "lib/model/recovery/offsite.h"
 
 #define NEXT_LIST "run `ployzctl schedule ls`"
 #define NEXT_REMOVE "remove one that `ployzctl schedule ls` lists"

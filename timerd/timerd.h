@@ -7,7 +7,7 @@
 
 #include "lib/daemon/health.h"
 #include "lib/daemon/subprocess.h"
-#include "lib/model/alert.h"
+#include "lib/model/cluster/alert.h"
 #include "lib/ployz.h"
 #include "lib/store/timetable.h"
 

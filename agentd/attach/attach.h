@@ -8,7 +8,7 @@
 
 #include "agentd/instance/instance.h"
 #include "lib/base/frames.h"
-#include "lib/model/attach.h"
+#include "lib/model/transfer/attach.h"
 
 /* Limits for each namespace, so that operators cannot use up memory, addresses or descriptors. */
 #define CLIENTS_MAX 32

@@ -2,7 +2,7 @@
  * use. */
 #include "agentd/agentd.h"
 
-#include "lib/model/move-check.h"
+#include "lib/model/rules/move-check.h"
 
 #define WAIT_USEC                                                                             \
 	(FREEZE_USEC + ENGINE_USEC)	  /* the longest freeze, and the request that ends it \

@@ -4,7 +4,7 @@
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 struct aborts {
 	struct agentd *agentd;

@@ -4,7 +4,7 @@
 #include "agentd/agentd.h"
 #include "agentd/deploy/deploy.h"
 
-#include "lib/model/rewind.h"
+#include "lib/model/rules/rewind.h"
 
 static void refuse(const struct agentd *agentd, struct bus_call *call,
 		   const struct volume_order *order, const char *hint, char *reason)

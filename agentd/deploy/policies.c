@@ -3,7 +3,7 @@
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
 
 struct policy_seen {
 	struct policy *policy; /* NULL: the policy cannot be decoded */

@@ -4,7 +4,7 @@
 #define PLOYZ_AGENTD_TAKEOVER_H
 
 #include "agentd/deploy/deploy.h"
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 struct takeovers {
 	struct map stopped; /* ns → struct stopped_project */

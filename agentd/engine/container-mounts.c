@@ -4,8 +4,8 @@
 
 #include <inttypes.h>
 
-#include "lib/model/mounts.h"
-#include "lib/model/targets.h"
+#include "lib/model/manifest/targets.h"
+#include "lib/model/rules/mounts.h"
 
 #define SECOND_TARGETS "/.ployz-volumes"
 #define RESOLVER_FILE "/etc/resolv.conf"

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "lib/model/privileges.h"
+#include "lib/model/manifest/privileges.h"
 
 /* Makes the OOM killer kill containers before the machine's own processes. */
 #define OOM_SCORE 500

@@ -6,7 +6,7 @@
 #include <sys/queue.h>
 
 #include "lib/codec/tar.h"
-#include "lib/model/engine-api.h"
+#include "lib/model/rules/engine-api.h"
 #include "lib/ployz.h"
 
 #define PODMAN_API "/v4.0.0" /* API version of Podman's native /libpod paths */

@@ -2,7 +2,7 @@
 #include "agentd/image/bases.h"
 
 #include "agentd/agentd.h"
-#include "lib/model/layers.h"
+#include "lib/model/transfer/layers.h"
 
 #define SEARCH_USEC (2 * 1000000ULL) /* an operator waits for the answer */
 

@@ -10,7 +10,7 @@
 
 #include "lib/base/address.h"
 #include "lib/bus/scope.h"
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
 
 #define REGISTRY_PATH "/v2"
 #define PORT_HTTP 80

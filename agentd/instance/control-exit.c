@@ -1,7 +1,7 @@
 /* Control exit: decides whether the exit of a process finishes, restarts or fails its instance. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
-#include "lib/model/restarted.h"
+#include "lib/model/rules/restarted.h"
 
 /* Podman reports a stop after the exit, and a shutdown may reach a container before agentd. */
 #define CONFIRM_USEC 1000000ull

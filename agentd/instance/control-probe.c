@@ -1,6 +1,6 @@
 /* Control probe: probes an instance with its committed settings, and restarts one that hangs. */
 #include "agentd/agentd.h"
-#include "lib/model/restarted.h"
+#include "lib/model/rules/restarted.h"
 
 /* Returns the reason of a probe, which may be NULL, with a quote in place of the command's output.
  */

@@ -3,7 +3,7 @@
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 #include "agentd/output/kept.h"
-#include "lib/model/restarted.h"
+#include "lib/model/rules/restarted.h"
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 

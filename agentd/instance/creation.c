@@ -3,7 +3,7 @@
 #include "agentd/instance/instance.h"
 
 #include "agentd/agentd.h"
-#include "lib/model/hostname.h"
+#include "lib/model/rules/hostname.h"
 
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure)

@@ -6,7 +6,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include "lib/model/targets.h"
+#include "lib/model/manifest/targets.h"
 
 char *files_directory(const struct agentd *agentd, const char *instance)
 {

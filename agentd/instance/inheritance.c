@@ -2,7 +2,7 @@
  * the VOLUMEs of its image, and records what its own VOLUMEs hold before its first start. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 #define SCAN_USEC (30 * 1000000ull)
 

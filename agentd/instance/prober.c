@@ -2,7 +2,7 @@
  * uptime, and reports changes. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
-#include "lib/model/fallback.h"
+#include "lib/model/rules/fallback.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -10,7 +10,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "lib/model/privileges.h"
+#include "lib/model/manifest/privileges.h"
 
 char *secrets_key(const struct agentd_config *config)
 {

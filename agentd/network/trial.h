@@ -8,7 +8,7 @@
 #ifndef PLOYZ_AGENTD_NETWORK_TRIAL_H
 #define PLOYZ_AGENTD_NETWORK_TRIAL_H
 
-#include "lib/model/firewall.h"
+#include "lib/model/cluster/firewall.h"
 #include "lib/ployz.h"
 
 #define TRIAL_HOPS 7 /* the hop limit that marks a test packet */

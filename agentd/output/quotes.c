@@ -1,8 +1,8 @@
-/* Keeps the quotes of each namespace in a file below quotes/; see lib/model/quote.h. */
+/* Keeps the quotes of each namespace in a file below quotes/; see lib/model/problem/quote.h. */
 #include "agentd/output/kept.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/quote.h"
+#include "lib/model/problem/quote.h"
 
 #define QUOTES_MAX 200 /* of one namespace */
 #define FILE_MAX_BYTES (1U << 20)

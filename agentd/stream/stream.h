@@ -4,7 +4,7 @@
 #ifndef PLOYZ_AGENTD_STREAM_H
 #define PLOYZ_AGENTD_STREAM_H
 
-#include "lib/model/volume.h"
+#include "lib/model/namespace/volume.h"
 #include "lib/ployz.h"
 
 #define TICKET_USEC (30 * 1000000ull)	       /* lifetime of a token */

@@ -5,7 +5,7 @@
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 
-#include "lib/model/move-check.h"
+#include "lib/model/rules/move-check.h"
 
 #define FILE_NAME "frozen"
 #define STOPPED_MARK "+" /* precedes an id in the file */

@@ -1,7 +1,7 @@
 /* Image data: records the directories of images' VOLUMEs, and removes them. */
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
-#include "lib/model/path.h"
+#include "lib/model/manifest/path.h"
 
 #define FILE_MAX_BYTES (16 * 1024 * 1024)
 #define NAME_CHARACTERS 12 /* of the engine's name, which is hexadecimal */

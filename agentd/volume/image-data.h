@@ -8,8 +8,8 @@
 #include <sys/queue.h>
 
 #include "agentd/engine/engine.h"
-#include "lib/model/problem.h"
-#include "lib/model/volume.h"
+#include "lib/model/namespace/volume.h"
+#include "lib/model/problem/problem.h"
 
 struct agentd;
 

@@ -1,4 +1,4 @@
-/* Jobs: sends one job to ployz-volume, and reads its steps. See lib/model/volume-job.h. */
+/* Jobs: sends one job to ployz-volume, and reads its steps. See lib/model/transfer/volume-job.h. */
 #include "agentd/volume/volume.h"
 
 #include <sys/epoll.h>

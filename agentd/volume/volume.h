@@ -7,8 +7,8 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/volume/image-data.h"
-#include "lib/model/problem.h"
-#include "lib/model/volume-job.h"
+#include "lib/model/problem/problem.h"
+#include "lib/model/transfer/volume-job.h"
 #include "lib/ployz.h"
 
 struct agentd;

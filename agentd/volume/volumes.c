@@ -3,7 +3,7 @@
 #include "agentd/volume/volume.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/salvage.h"
+#include "lib/model/rules/salvage.h"
 
 struct volume_check {
 	struct agentd *agentd;

@@ -2,7 +2,7 @@
  * resolved digests), unless the namespace's last release has the same hash. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/derived.h"
+#include "lib/model/manifest/derived.h"
 
 static void digests_of(const struct rollout *r, struct pairs *ret)
 {

@@ -5,8 +5,8 @@
 
 #include <assert.h>
 
-#include "lib/model/descent.h"
-#include "lib/model/move-site.h"
+#include "lib/model/rules/descent.h"
+#include "lib/model/rules/move-site.h"
 
 static enum phase_result poll_side(struct rollout *r, struct move *move, enum side which)
 {

@@ -4,7 +4,7 @@
  * head, and the last facts of that container if its machine is lost or it is a branch's source. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/hostname.h"
+#include "lib/model/rules/hostname.h"
 
 static void add_missing(struct pairs *names, const struct pairs *from)
 {

@@ -4,7 +4,7 @@
  * needs the image resolves the name, and the others fetch the same image. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* Tests the planned action, not the current one, so that the result does not change when this phase
  * decides to keep the slot's instance. */

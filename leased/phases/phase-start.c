@@ -3,7 +3,7 @@
  * their volume moves or is restored, so that the pause does not include that wait. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* The containers that one machine creates at once. A running candidate does not count, because its
  * readiness may depend on one that still waits. */

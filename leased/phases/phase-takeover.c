@@ -3,7 +3,7 @@
  * the entry that closes the deploy. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 enum phase_result phase_takeover_start(struct rollout *r)
 {

@@ -5,8 +5,8 @@
  * restarted. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/hostname.h"
-#include "lib/model/mounts.h"
+#include "lib/model/rules/hostname.h"
+#include "lib/model/rules/mounts.h"
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)

@@ -5,7 +5,7 @@
  * requests would fail meanwhile. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 /* A gateway holds a request for 30 s. The rest of that time is for resuming the old instance. */
 #define PAUSE_BUDGET_USEC (12 * 1000000ull)

@@ -4,7 +4,7 @@
  * a machine that its meshd reaches, so the last answers before a commit show that none does. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/liveness.h"
+#include "lib/model/rules/liveness.h"
 
 enum stage { STAGE_DAEMONS, STAGE_PEERS };
 struct failover {

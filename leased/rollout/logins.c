@@ -1,7 +1,7 @@
 /* Reads the sealed registry credentials for the images that a rollout has to pull. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/privileges.h"
+#include "lib/model/manifest/privileges.h"
 
 /* rollout->secrets gets one entry per registry: the namespace's own secret if it has one, otherwise
  * the secret from the `system` namespace. An entry without versions means that the secret does not

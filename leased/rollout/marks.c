@@ -1,7 +1,7 @@
 /* Decides which age and marks a new copy gets, and whether it may replace a standby (pure). */
 #include "leased/rollout/marks.h"
 
-#include "lib/model/rewind.h"
+#include "lib/model/rules/rewind.h"
 
 /* A standby on another machine counts too, because the new one would rank before it. */
 static int check_standbys(const struct rollout *r, const struct move *move, struct failure *failure)

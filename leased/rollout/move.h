@@ -2,7 +2,7 @@
 #ifndef PLOYZ_LEASED_ROLLOUT_MOVE_H
 #define PLOYZ_LEASED_ROLLOUT_MOVE_H
 
-#include "lib/model/move-check.h"
+#include "lib/model/rules/move-check.h"
 #include "leased/rollout/state.h"
 
 #define ROUNDS_MAX 5	/* passes of each volume while its services run */

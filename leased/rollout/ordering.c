@@ -4,7 +4,7 @@
  * candidate. Whatever does not depend on that service is therefore done before its pause. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 static bool is_new(const struct candidate *c)
 {

@@ -3,10 +3,10 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/bus/scope-images.h"
-#include "lib/model/refit.h"
-#include "lib/model/approval.h"
-#include "lib/model/derived.h"
-#include "lib/model/takeover.h"
+#include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/approval.h"
+#include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/refit.h"
 
 /* The result borrows from the rollout. */
 static struct plan_request request_for(const struct rollout *r, uint64_t head)

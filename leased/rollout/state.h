@@ -349,7 +349,7 @@ struct rollout {
 	struct open_deploy *orphan; /* the open deploy that our opening entry superseded, or NULL */
 	struct deploy *previous;    /* record of the deploy that committed `base`, or NULL */
 	struct head *origin;	    /* the head of a branch's source, or NULL */
-	struct pairs hostnames;	    /* from PHASE_NAMES; see lib/model/hostname.h */
+	struct pairs hostnames;	    /* from PHASE_NAMES; see lib/model/rules/hostname.h */
 	struct head *pending_head;  /* the head that is being appended */
 
 	struct rpc planning;

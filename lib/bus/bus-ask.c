@@ -3,7 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
-#include "lib/model/next.h"
+#include "lib/model/problem/next.h"
 
 struct ask {
 	enum subject_id subject;

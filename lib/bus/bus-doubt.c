@@ -2,12 +2,12 @@
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
 #include "lib/bus/scope.h"
-#include "lib/model/deploy.h"
-#include "lib/model/lease.h"
-#include "lib/model/machine.h"
-#include "lib/model/policy.h"
-#include "lib/model/registry.h"
-#include "lib/model/secret.h"
+#include "lib/model/cluster/machine.h"
+#include "lib/model/cluster/secret.h"
+#include "lib/model/manifest/policy.h"
+#include "lib/model/manifest/registry.h"
+#include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/lease.h"
 
 /* These requests need a signature, but losing their answer leaves no change in doubt. */
 static bool is_repeatable(enum subject_id subject)

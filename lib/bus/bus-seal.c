@@ -5,7 +5,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
-#include "lib/model/deploy.h"
+#include "lib/model/namespace/deploy.h"
 
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES

@@ -5,7 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
-#include "lib/model/operator.h"
+#include "lib/model/cluster/operator.h"
 
 #define SERVICES_ALL "$SRV.>"
 /* Size limit for requests that operators may send. The largest valid request contains a 256 KiB

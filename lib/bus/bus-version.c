@@ -12,7 +12,7 @@
 #include "lib/base/program.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
-#include "lib/model/nats-version.h"
+#include "lib/model/cluster/nats-version.h"
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2

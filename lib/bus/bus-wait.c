@@ -2,7 +2,7 @@
  * its machine. */
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
-#include "lib/model/mesh.h"
+#include "lib/model/cluster/mesh.h"
 
 #define PHRASE_MAX_BYTES 200
 

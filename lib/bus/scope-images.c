@@ -2,7 +2,7 @@
 #include "lib/bus/scope-images.h"
 
 #include "lib/base/str.h"
-#include "lib/model/image.h"
+#include "lib/model/namespace/image.h"
 
 static bool may_copy_any(const struct operator_record *signer, char *const *namespaces)
 {

@@ -4,11 +4,11 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/model/deploy.h"
-#include "lib/model/policy.h"
-#include "lib/model/secret.h"
-#include "lib/model/traffic.h"
-#include "lib/model/usage.h"
+#include "lib/model/cluster/secret.h"
+#include "lib/model/cluster/usage.h"
+#include "lib/model/gateway/traffic.h"
+#include "lib/model/manifest/policy.h"
+#include "lib/model/namespace/deploy.h"
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {

@@ -3,7 +3,7 @@
 #define PLOYZ_SCOPE_H
 
 #include "lib/bus/subjects.h"
-#include "lib/model/operator.h"
+#include "lib/model/cluster/operator.h"
 
 /* Whether the operator has namespace `ns`, or every namespace if `ns` is NULL. A read-only operator
  * has the namespaces that it may see. */

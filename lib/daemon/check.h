@@ -3,7 +3,7 @@
 #define PLOYZ_CHECK_H
 
 #include "lib/base/config.h"
-#include "lib/model/problem.h"
+#include "lib/model/problem/problem.h"
 #include "lib/store/projection.h"
 
 /* Maximum tolerated clock jump, and maximum clock offset between two machines. */

@@ -10,7 +10,7 @@
 #include "lib/bus/scope.h"
 #include "lib/crypto/challenge.h"
 #include "lib/crypto/signature.h"
-#include "lib/model/schedule.h"
+#include "lib/model/cluster/schedule.h"
 #include "lib/store/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror

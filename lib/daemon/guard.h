@@ -7,7 +7,7 @@
 #define PLOYZ_GUARD_H
 
 #include "lib/bus/bus.h"
-#include "lib/model/operator.h"
+#include "lib/model/cluster/operator.h"
 
 struct guard;
 /* Installs a guard for all further requests to the endpoints of this bus. An operator's record is

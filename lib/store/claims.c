@@ -1,4 +1,4 @@
-/* Claims: decides which namespace's route the gateway serves. lib/model/route-owner.c decides
+/* Claims: decides which namespace's route the gateway serves. lib/model/rules/route-owner.c decides
  * whether a deploy may add a route; every route permitted there also satisfies these rules:
  *
  * 1. The route's namespace must hold the claim on the route's key: the host for path `/`, the

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_CLAIMS_H
 #define PLOYZ_CLAIMS_H
 
-#include "lib/model/route.h"
+#include "lib/model/gateway/route.h"
 #include "lib/store/view.h"
 
 /* Returns NULL if the claims entitle the head's namespace to this route, and otherwise the reason

@@ -4,10 +4,10 @@
 #define PLOYZ_KEYRING_H
 
 #include "lib/base/map.h"
-#include "lib/model/machine.h"
-#include "lib/model/operator.h"
-#include "lib/model/secret.h"
-#include "lib/model/support.h"
+#include "lib/model/cluster/machine.h"
+#include "lib/model/cluster/operator.h"
+#include "lib/model/cluster/secret.h"
+#include "lib/model/rules/support.h"
 #include "lib/store/reading.h"
 
 struct keyring {

@@ -4,7 +4,7 @@
  * deploy fences the former holder. */
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/model/namespace.h"
+#include "lib/model/namespace/namespace.h"
 #include "lib/store/bucket.h"
 #include "lib/store/lease.h"
 

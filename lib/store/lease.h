@@ -4,7 +4,7 @@
 #define PLOYZ_LEASE_H
 
 #include "lib/base/map.h"
-#include "lib/model/lease.h"
+#include "lib/model/namespace/lease.h"
 #include "lib/store/cas.h"
 
 /* A holder stops acting this long before others may take over. */

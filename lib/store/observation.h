@@ -5,7 +5,7 @@
 #define PLOYZ_OBSERVATION_H
 
 #include "lib/base/map.h"
-#include "lib/model/mesh.h"
+#include "lib/model/cluster/mesh.h"
 #include "lib/store/projection.h"
 
 /* A report is valid for this long; meshd sends a report every 5 s. */

@@ -8,8 +8,8 @@
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
+#include "lib/model/problem/next.h"
 #include "lib/store/streams.h"
-#include "lib/model/next.h"
 
 /* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull

@@ -4,7 +4,7 @@
 #ifndef PLOYZ_PROJECTION_H
 #define PLOYZ_PROJECTION_H
 
-#include "lib/model/watermark.h"
+#include "lib/model/cluster/watermark.h"
 #include "lib/store/stream.h"
 
 struct projection;

@@ -8,8 +8,8 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str.h"
+#include "lib/model/problem/next.h"
 #include "lib/store/stream-private.h"
-#include "lib/model/next.h"
 
 #define APPEND_USEC 5000000ull
 

@@ -6,7 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
 #include "lib/codec/codec.h"
-#include "lib/model/secret.h"
+#include "lib/model/cluster/secret.h"
 
 #define HEALTH "$HEALTH."
 

@@ -3,8 +3,8 @@
 #define PLOYZ_TIMETABLE_H
 
 #include "lib/base/map.h"
-#include "lib/model/namespace.h"
-#include "lib/model/schedule.h"
+#include "lib/model/cluster/schedule.h"
+#include "lib/model/namespace/namespace.h"
 #include "lib/store/stream.h"
 
 /* What the store has under one name. Each of the three objects may be NULL. */

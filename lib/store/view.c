@@ -4,11 +4,11 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/model/instance.h"
-#include "lib/model/pause.h"
-#include "lib/model/policy.h"
-#include "lib/model/route.h"
-#include "lib/model/trust.h"
+#include "lib/model/gateway/pause.h"
+#include "lib/model/gateway/route.h"
+#include "lib/model/gateway/trust.h"
+#include "lib/model/manifest/policy.h"
+#include "lib/model/namespace/instance.h"
 
 struct kind {
 	enum subject_id subject;

@@ -6,9 +6,9 @@
 
 #include "lib/base/map.h"
 #include "lib/bus/subjects.h"
-#include "lib/model/machine.h"
-#include "lib/model/namespace.h"
-#include "lib/model/watermark.h"
+#include "lib/model/cluster/machine.h"
+#include "lib/model/cluster/watermark.h"
+#include "lib/model/namespace/namespace.h"
 
 /* One decoded entry. */
 struct view_item {

@@ -1,7 +1,7 @@
 /* Interrupts a scheduled refresh of standbys that holds a lease. */
 #include "lib/store/yield.h"
 
-#include "lib/model/deploy.h"
+#include "lib/model/namespace/deploy.h"
 #include "lib/store/lease.h"
 
 #define YIELD_USEC (5 * 1000000ULL)

@@ -1,6 +1,6 @@
 /* Refuses a new machine that lacks a feature which a committed revision uses. Its gateway and its
  * agentd would ignore that part of the revision. */
-#include "lib/model/trust.h"
+#include "lib/model/gateway/trust.h"
 #include "meshd/join/join.h"
 
 struct eligibility {

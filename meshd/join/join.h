@@ -11,7 +11,7 @@
 
 #include <sys/types.h>
 
-#include "lib/model/invite.h"
+#include "lib/model/cluster/invite.h"
 #include "lib/ployz.h"
 #include "meshd/leaves/leaves.h"
 #include "meshd/members/members.h"

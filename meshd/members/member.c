@@ -1,5 +1,5 @@
 /* Decides whether a machine or a region may be changed, and builds its next record (pure). */
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 #include "meshd/members/members.h"
 
 #include <ctype.h>

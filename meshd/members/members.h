@@ -5,7 +5,7 @@
 #ifndef PLOYZ_MESHD_MEMBERS_H
 #define PLOYZ_MESHD_MEMBERS_H
 
-#include "lib/model/invite.h"
+#include "lib/model/cluster/invite.h"
 #include "lib/ployz.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"

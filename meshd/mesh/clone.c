@@ -11,7 +11,7 @@
 #include <sodium.h>
 #include <unistd.h>
 
-#include "lib/model/clone.h"
+#include "lib/model/cluster/clone.h"
 
 #define HARDWARE_FILE "hardware"
 #define ENDPOINTS_FILE "endpoints"

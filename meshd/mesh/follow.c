@@ -1,5 +1,5 @@
 /* Reads the members, machine facts, subnet claims, regions and operators from the store. */
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 

@@ -5,7 +5,7 @@
 #ifndef PLOYZ_MESHD_NATS_H
 #define PLOYZ_MESHD_NATS_H
 
-#include "lib/model/problem.h"
+#include "lib/model/problem/problem.h"
 #include "lib/ployz.h"
 #include "meshd/state/state.h"
 #include "meshd/wireguard/wireguard.h"

@@ -1,6 +1,6 @@
 /* Judges whether a machine can run a store (pure). */
-#include "lib/model/domain.h"
-#include "lib/model/nats-version.h"
+#include "lib/model/cluster/nats-version.h"
+#include "lib/model/rules/domain.h"
 #include "meshd/quorum/quorum.h"
 
 /* Returns NULL if the machine did not answer. */

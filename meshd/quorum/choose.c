@@ -1,5 +1,5 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
-#include "lib/model/nats-version.h"
+#include "lib/model/cluster/nats-version.h"
 #include "meshd/quorum/quorum.h"
 
 struct choice {

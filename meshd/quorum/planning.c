@@ -4,7 +4,7 @@
  * from the coordinator of the change. */
 #include "meshd/quorum/change.h"
 
-#include "lib/model/offsite.h"
+#include "lib/model/recovery/offsite.h"
 
 #define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull

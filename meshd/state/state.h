@@ -5,7 +5,7 @@
 #ifndef PLOYZ_MESHD_STATE_H
 #define PLOYZ_MESHD_STATE_H
 
-#include "lib/model/quorum.h"
+#include "lib/model/cluster/quorum.h"
 #include "lib/ployz.h"
 #include "lib/store/streams.h"
 #include "meshd/wireguard/wireguard.h"

@@ -5,8 +5,8 @@
 #ifndef PLOYZ_MESHD_STORE_H
 #define PLOYZ_MESHD_STORE_H
 
-#include "lib/model/lost.h"
-#include "lib/model/store.h"
+#include "lib/model/cluster/lost.h"
+#include "lib/model/cluster/store.h"
 #include "lib/ployz.h"
 #include "lib/store/cas.h"
 #include "lib/store/streams.h"

@@ -2,7 +2,7 @@
  * does not change, and from failing because of them. */
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/assumption.h"
+#include "lib/model/namespace/assumption.h"
 
 static bool has_its_volumes(const struct placing *placing)
 {

@@ -1,7 +1,7 @@
 /* Diff (pure): lists the settings that a plan changes, and words the slots' reasons from them. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/derived.h"
+#include "lib/model/manifest/derived.h"
 
 /* One image can have several ids, so only those of different images are compared. */
 static void add_digests(const struct placing *placing, struct release *from, struct release *to)

@@ -1,7 +1,7 @@
 /* Emptied (pure): finds the paths at which a new volume takes the place of data. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* A service without replicas has no row for its new volume, but gets it with the next `scale`. */
 static bool is_new(const struct planning *planning, const char *volume)

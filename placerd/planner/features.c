@@ -3,7 +3,7 @@
  * ployzctl makes a stricter check, but an older ployzctl can roll back to any revision. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/support.h"
+#include "lib/model/rules/support.h"
 
 void features_check(struct planning *planning)
 {

@@ -1,10 +1,10 @@
 /* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
-#include "lib/model/assumption.h"
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/assumption.h"
+#include "lib/model/namespace/takeover.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 

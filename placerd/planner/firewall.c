@@ -5,7 +5,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
-#include "lib/model/firewall.h"
+#include "lib/model/cluster/firewall.h"
 
 static bool is_loopback(const char *address)
 {

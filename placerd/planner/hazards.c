@@ -1,7 +1,7 @@
 /* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* Returns NULL if the row has no old instance, or its machine does not list the image. */
 static const struct image_seen *old_image_of(const struct placing *placing,

@@ -2,7 +2,7 @@
  * lost and they leave no data there, or an operator has drained it. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* Returns the host (borrowed) if it is unavailable and no drain names it, or else NULL. */
 static const struct host *undrained_host(const struct planning *planning, const char *machine)

@@ -1,8 +1,8 @@
 /* Host (pure): tracks the reserved and free capacity of each machine while a plan is made. */
-#include "lib/model/domain.h"
+#include "lib/model/rules/domain.h"
 #include "placerd/planner/planner.h"
 
-#include "lib/model/assumption.h"
+#include "lib/model/namespace/assumption.h"
 
 static int compare_hosts(const void *a, const void *b)
 {

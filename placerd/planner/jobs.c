@@ -2,7 +2,7 @@
  * new instance starts no process, and agentd admits no run while another one is in progress. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 static struct plan_slot *row_on(const struct plan *plan, const char *service, const char *machine)
 {

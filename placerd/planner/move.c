@@ -2,8 +2,8 @@
  * target, and adds them to the plan. */
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/move-check.h"
-#include "lib/model/support.h"
+#include "lib/model/rules/move-check.h"
+#include "lib/model/rules/support.h"
 
 /* Free disk space is compared in coarse steps, so that the executed plan has the target of the
  * previewed one. */

@@ -2,8 +2,8 @@
  * branch from writing to those of its sources. */
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/mounts.h"
-#include "lib/model/path.h"
+#include "lib/model/manifest/path.h"
+#include "lib/model/rules/mounts.h"
 
 const char *paths_shared(const struct placing *placing, const struct service *other)
 {

@@ -2,8 +2,8 @@
  * machines. */
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/branch-env.h"
-#include "lib/model/derived.h"
+#include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/branch-env.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {

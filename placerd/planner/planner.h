@@ -2,7 +2,7 @@
 #ifndef PLOYZ_PLACERD_PLANNER_H
 #define PLOYZ_PLACERD_PLANNER_H
 
-#include "lib/model/liveness.h"
+#include "lib/model/rules/liveness.h"
 #include "lib/ployz.h"
 #include "placerd/planner/image.h"
 

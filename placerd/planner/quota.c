@@ -1,7 +1,7 @@
 /* Quota (pure): refuses a plan whose services exceed the policy of their namespace, or a limit. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
 
 /* Extending a policy takes quadratic time, and a plan must fit in one message. */
 #define REFUSALS_MAX 2000

@@ -2,7 +2,7 @@
  * another driver, and those of which it takes a snapshot. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 static int driver_of(const struct head_volume *record)
 {

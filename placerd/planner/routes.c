@@ -2,7 +2,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 static void add_listens(struct planning *planning, const struct head *head)
 {

@@ -2,7 +2,7 @@
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 static bool is_global(const struct service *service)
 {

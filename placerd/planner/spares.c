@@ -1,8 +1,8 @@
 /* Spares (pure): plans the copies that put each image without a registry on two machines. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/descent.h"
-#include "lib/model/spare.h"
+#include "lib/model/rules/descent.h"
+#include "lib/model/rules/spare.h"
 
 #define TARGETS_MAX 3		     /* machines that are tried for one copy */
 #define RESERVE_BYTES (512ull << 20) /* agentd keeps this much of the disk free */

@@ -1,7 +1,7 @@
 /* Volume (pure): binds slots to the machines that hold their volumes. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/takeover.h"
+#include "lib/model/namespace/takeover.h"
 
 static const struct volume *mounted(const struct planning *planning, const struct mount *mount)
 {

@@ -1,9 +1,9 @@
 /* Failover (pure): plans the one deploy that brings back what a namespace had on lost machines. */
 #include "placerd/recovery/recovery.h"
 
-#include "lib/model/assumption.h"
-#include "lib/model/move-check.h"
-#include "lib/model/refit-data.h"
+#include "lib/model/namespace/assumption.h"
+#include "lib/model/rules/move-check.h"
+#include "lib/model/rules/refit-data.h"
 
 void failover_begin(struct failover *ret, struct scenario *scenario, struct namespace_view *view)
 {

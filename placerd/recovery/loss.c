@@ -1,7 +1,7 @@
 /* Loss (pure): what stops with some machines, and what the commands of a recovery bring back. */
 #include "placerd/recovery/recovery.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 static bool answers(const struct scenario *scenario, const char *machine)
 {

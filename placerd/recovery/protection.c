@@ -1,8 +1,8 @@
 /* Protection (pure): finds the standbys and backups that were set up, and would not work. */
 #include "placerd/recovery/recovery.h"
 
-#include "lib/model/move-check.h"
-#include "lib/model/move-site.h"
+#include "lib/model/rules/move-check.h"
+#include "lib/model/rules/move-site.h"
 
 /* --- failovers and restores */
 

@@ -4,8 +4,8 @@
 #ifndef PLOYZ_PLACERD_RECOVERY_H
 #define PLOYZ_PLACERD_RECOVERY_H
 
-#include "lib/model/refit.h"
-#include "lib/model/risk.h"
+#include "lib/model/recovery/risk.h"
+#include "lib/model/rules/refit.h"
 #include "placerd/planner/planner.h"
 
 /* The cluster as it is; all fields are borrowed. */

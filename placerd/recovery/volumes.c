@@ -4,7 +4,7 @@
  * one. Volumes that services join return together, or not at all. */
 #include "placerd/recovery/recovery.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/rules/mounts.h"
 
 /* For one group. The planner's refusals seldom depend on the copies, and each takes many plans. */
 #define ATTEMPTS_MAX 256

@@ -5,7 +5,7 @@
 
 #include "ployzctl/dev/dev.h"
 
-#include "lib/model/clone.h"
+#include "lib/model/cluster/clone.h"
 
 #define CONFIGURATION "%s/etc/ployz.conf"
 #define VOLUME_SOCKET "%s/volume.sock"

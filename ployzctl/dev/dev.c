@@ -6,8 +6,8 @@
 
 #include <systemd/sd-daemon.h>
 
+#include "ployzctl/core/older.h"
 #include "ployzctl/dev/lab.h"
-#include "ployzctl/older.h"
 #include "ployzctl/dev/migration.h"
 
 #define NAME_WIDTH 8

@@ -11,8 +11,8 @@
 
 #include "lib/base/http.h"
 #include "lib/ployz.h"
+#include "ployzctl/core/core.h"
 #include "ployzctl/dev/supervise.h"
-#include "ployzctl/ployzctl.h"
 
 #define DEV_PODMAN "podman" /* values of --engine for the machines of a lab */
 #define DEV_FAKE "fake"

@@ -1,5 +1,5 @@
 /* Reads the streams of format 1 from a nats-server, and replaces them with the converted ones. */
-#include "lib/model/backup.h"
+#include "lib/model/cluster/backup.h"
 #include "ployzctl/dev/migration.h"
 
 #define ANSWER_USEC 60000000ull

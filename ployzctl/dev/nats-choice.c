@@ -1,7 +1,7 @@
 /* Chooses the nats-server of a development cluster. */
 #include <unistd.h>
 
-#include "lib/model/nats-version.h"
+#include "lib/model/cluster/nats-version.h"
 #include "ployzctl/dev/dev.h"
 
 #define CONFIGURATION_MAX 65536

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_SUPERVISE_H
 #define PLOYZ_SUPERVISE_H
 
-#include "lib/model/problem.h"
+#include "lib/model/problem/problem.h"
 #include "lib/ployz.h"
 
 enum supervise_ready {

@@ -35,7 +35,7 @@ local_configure() {
 
 # store_start [NUMBER]
 store_start() {
-	# A single thread avoids the start-up race that restart_isolated in meshd/quorum/tracker.c handles; no meshd watches
+	# A single thread avoids the start-up race that restart_isolated in meshd/tracker/tracker.c handles; no meshd watches
 	# these servers.
 	start "$work/store${1-}.log" env ${1:+GOMAXPROCS=1} "${NATS_SERVER:-nats-server}" -c "$work/store${1-}.conf"
 	eval "store_pid${1:+_$1}=$started"

@@ -239,7 +239,7 @@ let_back() {
 }
 
 # --- a store with three replicas: dev's own nats-server is the first, and store_run runs the others. meshd does not
-# manage them and cannot restart an unresponsive one (restart_isolated in meshd/quorum/tracker.c); GOMAXPROCS=1 avoids that
+# manage them and cannot restart an unresponsive one (restart_isolated in meshd/tracker/tracker.c); GOMAXPROCS=1 avoids that
 # race.
 
 # three_choose: call it after gates_make and before cluster_run, which needs leaf_port=$leaf_port_1.

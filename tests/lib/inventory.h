@@ -2,7 +2,7 @@
 #ifndef PLOYZ_TESTS_LIB_INVENTORY_H
 #define PLOYZ_TESTS_LIB_INVENTORY_H
 
-#include "ployzctl/volume/volume.h"
+#include "ployzctl/client/copies/copies.h"
 #include "tests/lib/words.h"
 
 #define SCENE_ITEMS_MAX 8

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_TESTS_LIB_MANIFEST_DECODE_H
 #define PLOYZ_TESTS_LIB_MANIFEST_DECODE_H
 
-#include "lib/model/manifest.h"
+#include "lib/model/manifest/manifest.h"
 
 static inline int manifest_decode(const json_t *json, struct manifest **ret,
 				  struct failure *failure)

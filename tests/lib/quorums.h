@@ -2,7 +2,7 @@
 #ifndef PLOYZ_TESTS_QUORUMS_H
 #define PLOYZ_TESTS_QUORUMS_H
 
-#include "lib/model/quorum.h"
+#include "lib/model/cluster/quorum.h"
 #include "lib/ployz.h"
 #include "lib/store/streams.h"
 

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_TESTS_LIB_QUOTED_H
 #define PLOYZ_TESTS_LIB_QUOTED_H
 
-#include "lib/model/quote.h"
+#include "lib/model/problem/quote.h"
 #include "tests/lib/surroundings.h"
 
 /* Returns the text with the output to which it refers; valid until the next call. */

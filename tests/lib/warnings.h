@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "lib/base/str.h"
-#include "lib/model/plan.h"
+#include "lib/model/namespace/plan.h"
 
 /* An older ployzctl derives the topic from the first word, and must get the same result. */
 static inline void warnings_check(const struct plan *plan)

@@ -76,7 +76,7 @@ standby_records() {
 standby_is_proved() {
 	run ctl m1 volume standby "$3/data" --on "$4"
 	exits 0 "$2, $3 gets a standby on $4"
-	if [ "$1" = half ] && ! grep -qw verifies "$RELEASE/lib/model/volume.h"; then
+	if [ "$1" = half ] && ! grep -rqw --include=volume.h verifies "$RELEASE/lib/model"; then
 		like "$out$err" 'warning: .* not verified, because machine m2 has an older version' "$2, that warns of m2"
 		proof='contents not verified'
 	else

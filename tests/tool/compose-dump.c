@@ -1,7 +1,7 @@
 /* Prints how the reader understands the Compose project in the current directory, as JSON with the
  * keys `name`, `project`, `manifest`, `secrets` and `errors`. Unlike `ployzctl convert`, it shows
  * the values of secrets. */
-#include "ployzctl/compose/compose.h"
+#include "ployzctl/client/compose/compose.h"
 
 static json_t *as_text(const struct node *node)
 {

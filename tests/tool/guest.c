@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "lib/crypto/token.h"
-#include "lib/model/invite.h"
+#include "lib/model/cluster/invite.h"
 #include "lib/ployz.h"
 
 static int new_guest(void)

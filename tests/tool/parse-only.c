@@ -2,10 +2,10 @@
  * JSON array: "manifest" and a text, or "command" and its words, or "mention" and the words of a
  * command that may lack arguments. The answer is the parser's output, and a line `accepted` or
  * `refused`. */
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
+#include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/data/offsite/offsite.h"
 #include "ployzctl/dev/dev.h"
-#include "ployzctl/offsite/offsite.h"
-#include "ployzctl/unattended/unattended.h"
 
 static char *option(const struct command *command, const char *key)
 {

@@ -10,7 +10,7 @@
 
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
-#include "lib/model/route.h"
+#include "lib/model/gateway/route.h"
 #include "lib/store/bucket.h"
 #include "lib/store/streams.h"
 

@@ -12,7 +12,7 @@
  * decodable. With an unknown SUBJECT, every string and key is changed. */
 #include <stdio.h>
 
-#include "lib/model/manifest-check.h"
+#include "lib/model/manifest/manifest-check.h"
 #include "lib/ployz.h"
 
 #define ADDED_ONE_IN 4

@@ -33,8 +33,8 @@
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus.h"
-#include "lib/model/namespace.h"
-#include "lib/model/release.h"
+#include "lib/model/namespace/namespace.h"
+#include "lib/model/namespace/release.h"
 #include "lib/store/stream.h"
 #include "tests/tool/target.h"
 

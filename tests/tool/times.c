@@ -1,5 +1,5 @@
 /* Reads lines `AFTER UNTIL ZONE EXPRESSION`, and prints for each the due times in that span. */
-#include "lib/model/times.h"
+#include "lib/model/time/times.h"
 
 #include <stdio.h>
 

@@ -13,7 +13,7 @@
 #include <sys/un.h>
 
 #include "lib/base/base.h"
-#include "lib/model/volume-job.h"
+#include "lib/model/transfer/volume-job.h"
 
 static int must(int result, const char *what)
 {

@@ -5,7 +5,7 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
-run tests/tree/examples.pl README.md docs/*.md ployzctl/mcp/SKILL.md
+run tests/tree/examples.pl README.md docs/*.md ployzctl/meta/mcp/SKILL.md
 is "$code $err$(printf '%s\n' "$out" | grep -v '^ok ')" '0 ' 'the parsers accept every example'
 for least in configuration:5 yaml:50 command:300 option:15; do
 	ok "the check finds the examples: ${least%:*}" [ "$(printf '%s\n' "$out" | grep -c "^ok ${least%:*} ")" -ge "${least#*:}" ]

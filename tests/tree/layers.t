@@ -16,7 +16,7 @@ layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/planner/ placerd/recovery/ placerd/
 layers ployz-volume/
-layers ployzctl/syntax/ ployzctl/ ployzctl/compose/ ployzctl/access/ ployzctl/values/ ployzctl/gateway/ ployzctl/diagnosis/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/failover/ ployzctl/protect/ ployzctl/schema/ ployzctl/dev/ ployzctl/setup/ ployzctl/mcp/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/syntax/ ployzctl/ ployzctl/client/compose/ ployzctl/access/ ployzctl/values/ ployzctl/gateway/ ployzctl/diagnosis/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/report/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/failover/ ployzctl/protect/ ployzctl/meta/schema/ ployzctl/dev/ ployzctl/cluster/setup/ ployzctl/mcp/ ployzctl/meta/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 layers timerd/
 END
@@ -33,9 +33,9 @@ END
 
 # `except FILE SYMBOL REASON`: a reference that breaks a rule and stays. There may be at most 10.
 cat >>"$work/table" <<'END'
-except ployzctl/usage.c verbs the help of a verb is printed from the table of verbs, which points to every folder
-except ployzctl/usage.c n_verbs the size of that table
-except ployzctl/arguments.c verbs_nearest a misspelt verb is looked up in that table, with an array of its size
+except ployzctl/core/usage.c verbs the help of a verb is printed from the table of verbs, which points to every folder
+except ployzctl/core/usage.c n_verbs the size of that table
+except ployzctl/core/arguments.c verbs_nearest a misspelt verb is looked up in that table, with an array of its size
 END
 
 layers=$PWD/tests/tree/layers.pl
@@ -63,29 +63,29 @@ users() {
 
 # Every other file only makes blocking calls.
 cat >"$work/loops" <<'END'
-await.c runs the session's loop for every blocking call
-cluster/drain-jobs.c deploys several namespaces at once
-daily/forward.c passes on several connections at once
-deploy/follow-chain.c follows the progress of a deploy
+core/await.c runs the session's loop for every blocking call
+cluster/machines/drain-jobs.c deploys several namespaces at once
+app/containers/forward.c passes on several connections at once
+client/deploy/follow-chain.c follows the progress of a deploy
 dev/dev.c supervises the development cluster
-inspect/events.c follows the log
-inspect/logs-containers.c follows the output of containers
-setup/process.c waits for a child process
-setup/remote.c works on several hosts at once
-web/server.c serves several HTTP clients at once
+report/inspect/events.c follows the log
+report/inspect/logs-containers.c follows the output of containers
+cluster/setup/process.c waits for a child process
+cluster/setup/remote.c works on several hosts at once
+report/web/server.c serves several HTTP clients at once
 END
 is "$(users 'sd_event_(run|loop|wait)|await_(turn|flag|end)')" "$(cut -d ' ' -f 1 "$work/loops" | sort | xargs)" \
 	'only the listed files of ployzctl run an event loop'
 is "$(($(wc -l <"$work/loops") <= 10))" 1 'they are at most ten'
-is "$(users 'sd_event_(run|loop|wait)')" 'await.c dev/dev.c' 'a session has one loop, and the development cluster another'
-is "$(users 'bus_scatter|bus_request')" answers.c 'one file asks many machines'
+is "$(users 'sd_event_(run|loop|wait)')" 'core/await.c dev/dev.c' 'a session has one loop, and the development cluster another'
+is "$(users 'bus_scatter|bus_request')" core/answers.c 'one file asks many machines'
 is "$(users 'stdout|table_print|session_json.*' | xargs -n 1 | grep -e '-gather\.c$')" '' \
 	'a file that gathers for other front ends prints no output'
 # A line is FILE SYMBOL. The sanitizers add symbols whose names begin with a dot or an underscore.
 is "$(find ployzctl -name '*.c' | sort | while read -r source; do
 	objdump -t "$BUILD/${source%.c}.o" | awk -v file="${source#ployzctl/}" '
 		/ O \.(bss|data)(\.rel(\.local)?)?\t/ && $NF !~ /^[._]/ { sub(/\.[0-9]+$/, "", $NF); print file, $NF }'
-done)" 'fit.c utf8' 'the only static variable holds a locale'
+done)" 'core/fit.c utf8' 'the only static variable holds a locale'
 
 # --- how ployzctl prints
 
@@ -97,34 +97,34 @@ only_listed() {
 # The functions of lib/base/terminal.h escape the line ends in their arguments; those of the C library do not.
 only_listed '(__)?(v?f?printf|f?puts|f?putc|putchar|fwrite|overflow|perror|v?(err|warn)x?|error)(_unlocked|_chk)?' \
 	'no output bypasses lib/base/terminal.h' <<'END'
-cluster/backup-file.c writes the backup file
+cluster/store/backup-file.c writes the backup file
 END
 only_listed '(__)?v?dprintf(_chk)?' 'nor does output to a descriptor' <<'END'
-completion/names.c passes valid names to its parent through a pipe
-data/pump.c prints a fixed message in a child process
+meta/completion/names.c passes valid names to its parent through a pipe
+data/volumes/pump.c prints a fixed message in a child process
 dev/check.c writes a pid file
 dev/supervise.c writes log files and pid files
-multiplex.c prints a message with an escaped address in a child process
-setup/serve.c sends one line of JSON to the ployzctl at the other end of ssh
-ssh.c passes an error to its parent through a file
+core/multiplex.c prints a message with an escaped address in a child process
+cluster/setup/serve.c sends one line of JSON to the ployzctl at the other end of ssh
+core/ssh.c passes an error to its parent through a file
 END
 only_listed 'terminal_(raw|control)' 'few files print control characters' <<'END'
-daily/image-meter.c redraws a progress bar
-deploy/live.c redraws the block of a deploy
-inspect/logs-print.c has the option --raw
-monitor/top.c clears the screen
+app/images/image-meter.c redraws a progress bar
+client/deploy/live.c redraws the block of a deploy
+report/inspect/logs-print.c has the option --raw
+report/monitor/top.c clears the screen
 END
 only_listed terminal_document 'few files print line ends that are part of a text' <<'END'
-daily/manifest.c prints YAML
-gateway/cert.c prints PEM
-monitor/metrics.c prints the format of Prometheus
-project/commands.c prints YAML
+app/namespaces/manifest.c prints YAML
+app/routes/cert.c prints PEM
+report/monitor/metrics.c prints the format of Prometheus
+app/project/commands.c prints YAML
 END
 only_listed failure_set_lines 'few failures have several lines' <<'END'
-setup/firewall.c reports the error output of a child process
-setup/remote.c reports the error output of ssh
-setup/steps.c reports the error output of systemctl
-tunnel.c lists the failure of each host
+cluster/setup/firewall.c reports the error output of a child process
+cluster/setup/remote.c reports the error output of ssh
+cluster/setup/steps.c reports the error output of systemctl
+core/tunnel.c lists the failure of each host
 END
 
 # --- each rule finds its violation in a small tree

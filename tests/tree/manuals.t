@@ -166,10 +166,10 @@ same "$(items ployz-wire.7 FAILURES | cut -f 3)" "$wanted" 'ployz-wire(7) has ev
 # --- the kinds of problem and of warning, with their objects
 
 same "$(items ployz-wire.7 PROBLEMS | cut -f 3)" \
-	"$(sed -n 's/^PROBLEM_KIND(.*, "\(.*\)", "\(.*\)")$/\1 \2/p' lib/model/problems.def | sed 's/ $//')" \
+	"$(sed -n 's/^PROBLEM_KIND(.*, "\(.*\)", "\(.*\)")$/\1 \2/p' lib/model/problem/problems.def | sed 's/ $//')" \
 	'ployz-wire(7) has every kind of problem'
 same "$(items ployz-wire.7 WARNINGS | cut -f 3)" \
-	"$(sed -n 's/^WARNING_KIND(.*, "\(.*\)", "\(.*\)", "\(.*\)")$/\1 \3 (\2)/p' lib/model/warnings.def)" \
+	"$(sed -n 's/^WARNING_KIND(.*, "\(.*\)", "\(.*\)", "\(.*\)")$/\1 \3 (\2)/p' lib/model/problem/warnings.def)" \
 	'and every kind of warning'
 
 # --- messages: each one that a page explains must be in the sources of its programs
@@ -182,7 +182,7 @@ strings_of() {
 explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
-strings_of lib/*/*.c >"$work/lib.strings"
+strings_of lib/*/*.c lib/*/*/*.c >"$work/lib.strings"
 for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
 	certd.8:certd timerd.8:timerd ployz-volume.8:ployz-volume ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	# shellcheck disable=SC2046 # a list of files
@@ -222,7 +222,7 @@ lib/none.c does not exist' 'each kind of mistake in a guide is found'
 same "$(grep '^|' README.md | grep -oE '\((docs|man)/[^)#]*' | tr -d '(')" "$(ls docs/*.md man/*.[1-9])" \
 	'the tables of README.md list every guide and page'
 same "$(items ployz.8 DESCRIPTION | awk -F "$tab" '$1 == "Guides" {print "docs/" $3}')" "$(ls docs/*.md)" 'ployz(8) lists every guide'
-is "$(grep -oE '(READ|INNER|COPY|IDLE|LOST|REFUSE)\("[^"]*' ployzctl/compose/keys.c | cut -d '"' -f 2 | while read -r key; do
+is "$(grep -oE '(READ|INNER|COPY|IDLE|LOST|REFUSE)\("[^"]*' ployzctl/client/compose/keys.c | cut -d '"' -f 2 | while read -r key; do
 	grep -q "^|.*\`$key\`" docs/compose.md || echo "$key"
 done)" '' 'docs/compose.md has every key'
 ok 'make install' make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr

@@ -9,10 +9,10 @@ cat >"$work/forks" <<'END'
 lib/base/program.c it starts the programs
 ployz-volume/job.c the work is process 1 of a new pid namespace, so that all its programs end with it
 ployz-volume/ployz-volume.c each job has its own process, also without systemd
-ployzctl/completion/names.c a lookup that hangs or fails must not disturb the shell's completion
-ployzctl/data/pump.c an archive is copied while the verb waits for answers
+ployzctl/meta/completion/names.c a lookup that hangs or fails must not disturb the shell's completion
+ployzctl/data/volumes/pump.c an archive is copied while the verb waits for answers
 ployzctl/dev/machine.c the hook with which program_start() creates a lab machine in its namespaces and cgroup
-ployzctl/ssh.c the relay moves bytes while ployzctl blocks, and ends ssh
+ployzctl/core/ssh.c the relay moves bytes while ployzctl blocks, and ends ssh
 END
 
 find . -name '*.c' ! -path './tests/*' ! -path './build*' ! -path './examples/*' ! -path './debian/*' | cut -c 3- | sort >"$work/sources"

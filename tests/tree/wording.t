@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: gate, 1 s
-# No decision depends on the wording of a message. Only ployzctl/older-text.c compares one with a literal text, and the
+# No decision depends on the wording of a message. Only ployzctl/core/older-text.c compares one with a literal text, and the
 # words that leased replaces in a hint come from NEXT_DEPLOY.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -34,7 +34,7 @@ lib/store/stream-health.c: "disk quota exceeded"
 lib/store/stream-health.c: "failed to be ready for connections"
 lib/store/stream-health.c: "no space left on device"
 meshd/store/snapshot.c: "archive/tar"
-ployzctl/diagnosis/shortfall-state.c: "timed out"
+ployzctl/client/workload/shortfall-state.c: "timed out"
 END
 # shellcheck disable=SC2046 # a list of files
 is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed timerd -name '*.[ch]' ! -name older-text.c) |

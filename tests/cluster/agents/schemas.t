@@ -262,7 +262,7 @@ def replay():
 
 def closed(schema):
     """Returns a copy that allows no further fields, except those of the first format."""
-    older = '|'.join(set(re.findall(r'"(\w+)"', Path('ployzctl/older.c').read_text())) | {'machines'})
+    older = '|'.join(set(re.findall(r'"(\w+)"', Path('ployzctl/core/older.c').read_text())) | {'machines'})
     schema = copy.deepcopy(schema)
     for definition in schema['definitions'].values():
         if 'properties' in definition:

@@ -30,7 +30,7 @@ hold() {
 }
 
 installs() { # installs PACKAGE [SED-SCRIPT]
-	{ printf 'install\n\n' && cat "$work/repo/$1.deb"; } | sh -c "$(sed "${2-}" ployzctl/setup/remote.sh)"
+	{ printf 'install\n\n' && cat "$work/repo/$1.deb"; } | sh -c "$(sed "${2-}" ployzctl/cluster/setup/remote.sh)"
 }
 
 # The script finds this sleep first, which records the wait and shortens it.

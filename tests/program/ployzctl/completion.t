@@ -17,7 +17,7 @@ append namespace.shop '{"namespace":"shop","revision":1,"volumes":[{"name":"data
 	"services":[{"name":"web","slots":[{"slot":0,"instance":"w0","machine":"m1"}]},{"name":"db"}]}'
 mirrors_make || bail 'cannot create the mirrors'
 
-export HOME="$work/home" PLOYZ_CONTEXT=prod SCRIPTS="$PWD/ployzctl/completion"
+export HOME="$work/home" PLOYZ_CONTEXT=prod SCRIPTS="$PWD/ployzctl/meta/completion"
 unset XDG_CONFIG_HOME XDG_DATA_HOME XDG_CACHE_HOME ZDOTDIR
 mkdir -p "$HOME/.config/ployz" "$HOME/lab/run"
 printf 'bus = %s\nmachine = m1\n' "$bus_url" | tee "$HOME/lab/run/operator.conf" >"$HOME/.config/ployz/prod.conf"

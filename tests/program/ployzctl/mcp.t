@@ -211,7 +211,7 @@ finish();
 
 # --- the skill
 
-my $skill = read_file('ployzctl/mcp/SKILL.md');
+my $skill = read_file('ployzctl/meta/mcp/SKILL.md');
 like($skill, qr/\A---\nname: ployz\ndescription: .{50,1024}\n---\n/, 'the skill has its front matter');
 cmp_ok(scalar(() = $skill =~ /\S+/g), '<=', 1200, 'and at most 1,200 words');
 is_deeply([ $skill =~ /^\| `(\w+)` \|/mg ], [ @reading, @changing ], 'it lists the tools');

@@ -12,7 +12,7 @@ is_current() { # is_current FILE: compares it with $work/generated.
 
 for name in manifest x-ployz verbs; do
 	ployzctl schema --json-schema "$name" >"$work/generated" || bail "cannot print the schema $name"
-	is_current "ployzctl/schema/$name.json"
+	is_current "ployzctl/meta/schema/$name.json"
 done
 ployzctl --json schema --all >"$work/objects" &&
 	tests/program/ployzctl/wire-objects.pl man/ployz-wire.7 <"$work/objects" >"$work/generated" || bail 'cannot print the objects'

@@ -21,7 +21,7 @@ status() { # status PATH [CURL-OPTION…]
 	curl -s --noproxy '*' --max-time 10 --path-as-is -o "$work/body" -w '%{http_code}' "$@" "$base$status_path"
 }
 
-is "$(for file in ployzctl/ui/page/*; do
+is "$(for file in ployzctl/report/ui/page/*; do
 	[ "$(status "/${file##*/}")" = 200 ] && cmp -s "$file" "$work/body" || echo "$file"
 done)" '' 'the program has every file of the page'
 is "$(status /../ui.c -H "$token")" 404 'and no other'

@@ -5,7 +5,7 @@ const globals = require('globals');
 module.exports = [
 	configs.recommended,
 	{ rules: { eqeqeq: 'error', 'no-shadow': 'error', 'no-var': 'error', 'prefer-const': 'error' } },
-	{ files: ['ployzctl/ui/page/*.js'], languageOptions: { globals: globals.browser } },
+	{ files: ['ployzctl/report/ui/page/*.js'], languageOptions: { globals: globals.browser } },
 	// These scripts also have functions that run in the browser.
 	{ files: ['tests/cluster/ui/*.mjs'], languageOptions: { globals: { ...globals.browser, ...globals.nodeBuiltin } } },
 	{ files: ['tests/setup/eslint/config.js'], languageOptions: { sourceType: 'commonjs' } },

@@ -5,7 +5,7 @@
 
 #include "lib/base/str.h"
 #include "lib/codec/document.h"
-#include "lib/model/manifest.h"
+#include "lib/model/manifest/manifest.h"
 #include "tests/unit/fuzz/fuzz.h"
 #include "tests/lib/manifest-decode.h"
 

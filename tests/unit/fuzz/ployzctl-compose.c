@@ -1,9 +1,9 @@
 /* Fuzzes the Compose reader. Form feeds divide the input into compose.yaml, every env file, and
  * every other file; nothing is read from the disk.
  *
- * covers: ployzctl/compose/load.c ployzctl/compose/forms.c ployzctl/compose/dotenv.c
- * ployzctl/compose/variables.c ployzctl/compose/traefik.c ployzctl/compose/translate.c */
-#include "ployzctl/compose/compose.h"
+ * covers: ployzctl/client/compose/load.c ployzctl/client/compose/forms.c ployzctl/client/compose/dotenv.c
+ * ployzctl/client/compose/variables.c ployzctl/client/compose/traefik.c ployzctl/client/compose/translate.c */
+#include "ployzctl/client/compose/compose.h"
 
 #include <fts.h>
 

@@ -1,10 +1,10 @@
 /* Fuzzes the checks of route paths and load balancer addresses. An accepted value must be a single
  * word in HAProxy's configuration, and a suggested path must itself be accepted.
  *
- * covers: lib/model/path.c
+ * covers: lib/model/manifest/path.c
  *
  * options: -max_len=200 */
-#include "lib/model/path.h"
+#include "lib/model/manifest/path.h"
 #include "routed/routed.h"
 #include "tests/unit/fuzz/fuzz.h"
 

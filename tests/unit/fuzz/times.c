@@ -3,10 +3,10 @@
  * The first byte selects the zone, the next four the minute to start from, and the rest is the
  * expression.
  *
- * covers: lib/model/cron.c lib/model/times.c
+ * covers: lib/model/time/cron.c lib/model/time/times.c
  *
  * options: -max_len=600 */
-#include "lib/model/times.h"
+#include "lib/model/time/times.h"
 
 #include "tests/unit/fuzz/fuzz.h"
 

@@ -1,9 +1,9 @@
 /* Fuzzes the reader of time zone files.
  *
- * covers: lib/model/tzfile.c
+ * covers: lib/model/time/tzfile.c
  *
  * options: -max_len=1024 */
-#include "lib/model/tzfile.h"
+#include "lib/model/time/tzfile.h"
 
 #include "tests/unit/fuzz/fuzz.h"
 

@@ -6,9 +6,9 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str.h"
-#include "lib/model/agent.h"
-#include "lib/model/deploy.h"
-#include "lib/model/lease.h"
+#include "lib/model/namespace/agent.h"
+#include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/lease.h"
 #include "tests/unit/fuzz/fake/bus.h"
 #include "tests/unit/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"

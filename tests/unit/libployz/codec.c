@@ -3,7 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/codec/codec.h"
-#include "lib/model/backup.h"
+#include "lib/model/cluster/backup.h"
 
 #include "tests/tap.h"
 

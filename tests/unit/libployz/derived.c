@@ -1,5 +1,5 @@
 /* Tests how a release stores the derived keys and the unknown keys of its manifest. */
-#include "lib/model/derived.h"
+#include "lib/model/manifest/derived.h"
 
 #include "tests/lib/parsed.h"
 

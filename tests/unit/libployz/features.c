@@ -1,5 +1,5 @@
 /* Tests which fields need a feature, and that every new manifest key declares one. */
-#include "lib/model/support.h"
+#include "lib/model/rules/support.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

@@ -5,7 +5,7 @@
 #include "lib/bus/scope.h"
 #include "lib/crypto/challenge.h"
 #include "lib/crypto/signature.h"
-#include "lib/model/deploy.h"
+#include "lib/model/namespace/deploy.h"
 #include "tests/lib/store.h"
 #include "tests/tap.h"
 

@@ -1,9 +1,9 @@
 /* Tests the manifest of a branch, and the revisions that the entries of a snapshot repeat. */
-#include "lib/model/lineage.h"
+#include "lib/model/namespace/lineage.h"
 
 #include "lib/base/str.h"
-#include "lib/model/deploy.h"
-#include "lib/model/namespace.h"
+#include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/namespace.h"
 #include "tests/tap.h"
 
 #define SERVICES(ns, db, web)                                                                     \

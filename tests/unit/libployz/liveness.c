@@ -1,5 +1,5 @@
 /* Tests the verdict on a machine that does not answer, and which witnesses are asked for it. */
-#include "lib/model/liveness.h"
+#include "lib/model/rules/liveness.h"
 
 #include "lib/base/str.h"
 #include "tests/tap.h"

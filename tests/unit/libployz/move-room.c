@@ -1,6 +1,6 @@
 /* Tests where a copy of a volume has room, and when a snapshot itself becomes the volume. */
-#include "lib/model/move-check.h"
-#include "lib/model/move-site.h"
+#include "lib/model/rules/move-check.h"
+#include "lib/model/rules/move-site.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Tests policies: the ports and routes that a namespace may use, its quota, and the parsing of
  * settings. */
-#include "lib/model/policy.h"
+#include "lib/model/manifest/policy.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

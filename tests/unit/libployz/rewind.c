@@ -1,5 +1,5 @@
 /* Tests which standbys and backups have writes that their volume lacks, and the advice for them. */
-#include "lib/model/rewind.h"
+#include "lib/model/rules/rewind.h"
 
 #include <ctype.h>
 

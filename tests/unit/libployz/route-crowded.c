@@ -4,8 +4,8 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/manifest.h"
-#include "lib/model/route.h"
+#include "lib/model/gateway/route.h"
+#include "lib/model/manifest/manifest.h"
 #include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 

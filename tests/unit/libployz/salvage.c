@@ -1,6 +1,6 @@
 /* Tests which copy is offered for a lost volume, and with which command. */
-#include "lib/model/salvage.h"
-#include "lib/model/offsite.h"
+#include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/salvage.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

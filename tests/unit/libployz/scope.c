@@ -2,7 +2,7 @@
 #include "lib/bus/scope.h"
 
 #include "lib/base/str.h"
-#include "lib/model/deploy.h"
+#include "lib/model/namespace/deploy.h"
 #include "tests/tap.h"
 
 #define KEY "\"key\":\"d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a\""

@@ -1,5 +1,5 @@
 /* Tests the times of schedules: the syntax, the next due times, and changes of the clocks. */
-#include "lib/model/times.h"
+#include "lib/model/time/times.h"
 
 #include <time.h>
 

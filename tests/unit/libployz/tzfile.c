@@ -1,5 +1,5 @@
 /* Compares the reader of time zone files with the C library, and tests damaged files. */
-#include "lib/model/tzfile.h"
+#include "lib/model/time/tzfile.h"
 
 #include <time.h>
 

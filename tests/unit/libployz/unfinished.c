@@ -1,5 +1,5 @@
 /* Tests the records of unfinished restores, and when a head shows that one has ended. */
-#include "lib/model/unfinished.h"
+#include "lib/model/recovery/unfinished.h"
 
 #include "lib/ployz.h"
 #include "tests/lib/parsed.h"

@@ -1,5 +1,5 @@
 /* Tests that a repair empties a store only while all others have every entry. */
-#include "meshd/quorum/repair-guard.h"
+#include "meshd/integrity/repair-guard.h"
 
 #include "tests/tap.h"
 

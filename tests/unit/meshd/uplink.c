@@ -1,5 +1,5 @@
 /* Tests when the leaf link moves to another store. */
-#include "meshd/quorum/uplink.h"
+#include "meshd/tracker/uplink.h"
 
 #include "tests/tap.h"
 

@@ -1,7 +1,7 @@
 /* Tests how the restore of volumes is fitted to the machines, with the real planner. */
-#include "lib/model/refit.h"
+#include "lib/model/rules/refit.h"
 
-#include "lib/model/assumption.h"
+#include "lib/model/namespace/assumption.h"
 #include "tests/lib/world.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests which problems alerts send and when, which ones a check cannot see, and the formats. */
-#include "ployzctl/unattended/unattended.h"
+#include "ployzctl/automation/schedules/schedules.h"
 
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Tests the command-line parser: verbs of one or two words, and short, long, global and
  * verb-specific options in any position. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/core/core.h"
 #include "tests/tap.h"
 
 struct options {

@@ -1,8 +1,8 @@
 /* Tests the backup file and the secrets in it. */
 #include <unistd.h>
 
-#include "ployzctl/access/access.h"
-#include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/cluster/machines/machines.h"
 #include "tests/tap.h"
 
 static char *private_key, *public_key, *path;

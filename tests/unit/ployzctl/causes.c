@@ -1,6 +1,6 @@
 /* Tests when a site is down or has too many errors, and which problems are folded under which. */
-#include "ployzctl/diagnosis/diagnosis.h"
-#include "ployzctl/diagnosis/traffic.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/diagnosis/traffic.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests the Compose reader with random values in random encodings. The argument is a seed. */
-#include "ployzctl/compose/compose.h"
+#include "ployzctl/client/compose/compose.h"
 
 #include <iconv.h>
 

@@ -1,5 +1,5 @@
 /* Tests that the option `confine` holds if a directory becomes a link at any step of the reader. */
-#include "ployzctl/compose/compose.h"
+#include "ployzctl/client/compose/compose.h"
 
 #include <ftw.h>
 #include <linux/filter.h>

@@ -1,5 +1,5 @@
 /* Tests that a failover loses only what it has shown, and succeeds only if everything is back. */
-#include "ployzctl/failover/failover.h"
+#include "ployzctl/data/failover/failover.h"
 #include "tests/lib/words.h"
 
 /* A deploy of the volumes `data` and `files`. The words describe the first. */

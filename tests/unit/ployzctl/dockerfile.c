@@ -1,5 +1,5 @@
 /* Tests which files and images a Dockerfile is taken to read. */
-#include "ployzctl/project/project.h"
+#include "ployzctl/app/project/project.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests fitting lines and tables to the width of a terminal. */
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/core/core.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"
 

@@ -3,7 +3,7 @@
 #include <zstd.h>
 
 #include "lib/codec/tar.h"
-#include "ployzctl/daily/image-archive.h"
+#include "ployzctl/app/images/image-archive.h"
 #include "tests/tap.h"
 
 #define ARCHIVE_MAX_BYTES 16384

@@ -1,5 +1,5 @@
 /* Tests that the tables behind the JSON Schemas are complete. */
-#include "ployzctl/schema/schema.h"
+#include "ployzctl/meta/schema/schema.h"
 
 #include "tests/tap.h"
 

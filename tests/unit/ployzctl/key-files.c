@@ -1,10 +1,10 @@
 /* Tests how contexts are read, which files count as key files, and which a build surely ignores. */
-#include "ployzctl/key-files.h"
+#include "ployzctl/core/key-files.h"
 
 #include <sys/mman.h>
 
-#include "ployzctl/context.h"
-#include "ployzctl/project/project.h"
+#include "ployzctl/app/project/project.h"
+#include "ployzctl/core/context.h"
 #include "tests/tap.h"
 
 #define KEY "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

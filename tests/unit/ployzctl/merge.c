@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "ployzctl/daily/daily.h"
+#include "ployzctl/app/containers/containers.h"
 #include "tests/tap.h"
 
 #define NOBODY 65534 /* root can read every directory */

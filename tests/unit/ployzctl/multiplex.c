@@ -1,10 +1,10 @@
 /* Tests the connections of dial_ticket() through the relay; this program takes the place of ssh. */
-#include "ployzctl/multiplex.h"
+#include "ployzctl/core/multiplex.h"
 
 #include <signal.h>
 
-#include "ployzctl/context.h"
-#include "ployzctl/dial.h"
+#include "ployzctl/core/context.h"
+#include "ployzctl/core/dial.h"
 #include "tests/tap.h"
 
 #define CONNECTIONS 400

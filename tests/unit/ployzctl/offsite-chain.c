@@ -1,6 +1,6 @@
 /* Tests which backups a cluster takes for its own, and which expire, if a repository has several
  * writers. */
-#include "ployzctl/offsite/save.h"
+#include "ployzctl/data/offsite/save.h"
 #include "tests/lib/words.h"
 
 /* The writers a, b and c have the id of one store, and d and e are other clusters. */

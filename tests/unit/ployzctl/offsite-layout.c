@@ -1,5 +1,5 @@
 /* Tests how a restore fits a namespace to the machines of another cluster. */
-#include "ployzctl/offsite/restore.h"
+#include "ployzctl/data/offsite/restore.h"
 #include "tests/lib/parsed.h"
 
 #define MACHINES 2

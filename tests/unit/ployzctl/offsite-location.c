@@ -1,5 +1,5 @@
 /* Tests the names of repositories, and the variables that each kind takes. */
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/data/offsite/offsite.h"
 #include "tests/tap.h"
 
 #define UNKNOWN "its name has none of the known forms"

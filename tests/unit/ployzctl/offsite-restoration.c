@@ -1,5 +1,5 @@
 /* Tests what a restore overwrites and deletes, and when it counts as finished. */
-#include "ployzctl/offsite/restore.h"
+#include "ployzctl/data/offsite/restore.h"
 #include "tests/lib/inventory.h"
 
 /* The restore of the volumes `data` and `files` from backup b2. */

@@ -2,7 +2,7 @@
  * forgets. The first argument selects other random histories. */
 #include <time.h>
 
-#include "ployzctl/offsite/save.h"
+#include "ployzctl/data/offsite/save.h"
 #include "tests/tap.h"
 
 #define HOUR_S 3600LL

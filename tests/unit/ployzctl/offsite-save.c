@@ -1,5 +1,5 @@
 /* Tests what a backup saves and marks, whether it is complete, and what the store records of it. */
-#include "ployzctl/offsite/save.h"
+#include "ployzctl/data/offsite/save.h"
 #include "tests/lib/inventory.h"
 
 static const struct row volumes_rows[] = {

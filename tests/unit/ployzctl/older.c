@@ -1,5 +1,5 @@
 /* Tests the JSON fields of format 1 that ployzctl derives from their successors. */
-#include "ployzctl/older.h"
+#include "ployzctl/core/older.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests what an overview selects, and that its size limit holds for any input. */
-#include "ployzctl/overview/overview.h"
+#include "ployzctl/report/overview/overview.h"
 
 #include "tests/lib/parsed.h"
 #include "tests/tap.h"

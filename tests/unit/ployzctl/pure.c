@@ -1,10 +1,10 @@
 /* Tests the pure decisions and texts of ployzctl. */
-#include "lib/model/policy.h"
-#include "ployzctl/cluster/cluster.h"
-#include "ployzctl/older.h"
-#include "ployzctl/deploy/deploy.h"
-#include "ployzctl/inspect/inspect.h"
-#include "ployzctl/schema/schema.h"
+#include "lib/model/manifest/policy.h"
+#include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/core/older.h"
+#include "ployzctl/meta/schema/schema.h"
+#include "ployzctl/report/inspect/inspect.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests the text output about the quorum. */
-#include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/machines/machines.h"
 #include "tests/lib/quorums.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"

@@ -1,5 +1,5 @@
 /* Tests the import of registry credentials from Docker's config.json. */
-#include "ployzctl/access/access.h"
+#include "ployzctl/cluster/access/access.h"
 #include "tests/tap.h"
 
 static const char config[] = "{\"auths\":{"

@@ -1,5 +1,5 @@
 /* Tests the output of ployzctl: tables, plans, progress, outcomes. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/client/deploy/deploy.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"
 

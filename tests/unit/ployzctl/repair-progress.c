@@ -1,5 +1,5 @@
 /* Tests when `store repair` reports the store on machine a as rebuilt. */
-#include "ployzctl/cluster/repair-progress.h"
+#include "ployzctl/cluster/store/repair-progress.h"
 
 #include "lib/store/streams.h"
 #include "tests/lib/words.h"

@@ -1,6 +1,6 @@
 /* Tests which commands restic may run for an order, the sealed texts of tasks, and that restic's
  * time limit follows its progress. */
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/data/offsite/offsite.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests the verdicts on a route and its replicas for given histories of a gateway. */
-#include "ployzctl/diagnosis/traffic.h"
+#include "ployzctl/client/diagnosis/traffic.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests what `volume rm`, `volume prune` and `ns rm` delete. */
-#include "ployzctl/volume/selection.h"
+#include "ployzctl/client/copies/selection.h"
 
 #include "tests/lib/inventory.h"
 

@@ -1,6 +1,6 @@
 /* Tests the decisions of init, join, uninit and machine add. */
-#include "ployzctl/setup/remote.h"
-#include "ployzctl/setup/setup.h"
+#include "ployzctl/cluster/setup/remote.h"
+#include "ployzctl/cluster/setup/setup.h"
 #include "tests/tap.h"
 
 #define CREATE "write the keys and the configuration of cluster shop|"

@@ -1,5 +1,5 @@
 /* Tests which snapshots a restore or a rollback uses, and which loss counts as accepted. */
-#include "ployzctl/data/snapshot-choice.h"
+#include "ployzctl/data/volumes/snapshot-choice.h"
 
 #include "tests/lib/inventory.h"
 

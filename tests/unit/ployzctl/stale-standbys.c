@@ -1,5 +1,5 @@
 /* Tests which standbys are reported because their schedule does not refresh them. */
-#include "ployzctl/diagnosis/diagnosis.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "tests/tap.h"
 
 #define NOW_S 36000

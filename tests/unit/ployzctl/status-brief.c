@@ -1,5 +1,5 @@
 /* Tests that the short status of a large cluster fits one screen, and hides nothing unusual. */
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/report/inspect/inspect.h"
 #include "tests/tap.h"
 
 #define COUNT 200

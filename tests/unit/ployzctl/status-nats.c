@@ -1,5 +1,5 @@
 /* Tests what `ployzctl doctor` reports about the versions of nats-server. */
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/report/inspect/inspect.h"
 #include "tests/tap.h"
 
 #define MACHINES 2

@@ -1,5 +1,5 @@
 /* Tests the notes of `ployzctl doctor` about what needs a restart. */
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/report/inspect/inspect.h"
 #include "tests/tap.h"
 
 #define LIBC "\"replaced\":[\"libc.so.6\"]"

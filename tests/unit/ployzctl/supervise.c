@@ -7,8 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "ployzctl/core/core.h"
 #include "ployzctl/dev/supervise.h"
-#include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 
 #define PATIENCE_USEC 15000000ull

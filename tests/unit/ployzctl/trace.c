@@ -1,5 +1,5 @@
 /* Tests how `route trace` reads a URL and selects its route, and that it summarises gateways. */
-#include "ployzctl/inspect/trace.h"
+#include "ployzctl/report/inspect/trace.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Tests the sums of a route's traffic over gateways that answer, are silent or are too old. */
-#include "ployzctl/diagnosis/traffic.h"
+#include "ployzctl/client/diagnosis/traffic.h"
 #include "tests/tap.h"
 
 static struct traffic_step steps[] = { { 0, 10, 3, 0, 100, 0 }, { 20000, 6, 0, 0, 60, 0 } };

@@ -1,7 +1,7 @@
 /* Tests that the example of each verb parses, and what completion derives from usage lines. */
 #include <wordexp.h>
 
-#include "ployzctl/completion/completion.h"
+#include "ployzctl/meta/completion/completion.h"
 #include "tests/tap.h"
 
 struct example {

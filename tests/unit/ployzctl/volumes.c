@@ -1,5 +1,5 @@
 /* Tests the join of volume records with copies, and the outcomes of recorded moves. */
-#include "ployzctl/volume/volume.h"
+#include "ployzctl/client/copies/copies.h"
 #include "tests/tap.h"
 
 /* In `text`, ' stands for ". */

@@ -1,5 +1,5 @@
 /* Tests the verdicts of `deploy --watch` on timelines of a namespace with one route and replica. */
-#include "ployzctl/project/watch.h"
+#include "ployzctl/app/project/watch.h"
 
 #include "tests/tap.h"
 

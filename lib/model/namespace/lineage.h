@@ -1,0 +1,48 @@
+/* Where the data of a volume comes from, and what makes a namespace a branch of another. */
+#ifndef PLOYZ_MODEL_LINEAGE_H
+#define PLOYZ_MODEL_LINEAGE_H
+
+#include "lib/model/manifest/manifest.h"
+
+/* The data that a deploy gives to a volume, in place of the data that it has. */
+struct fill {
+	char *volume;
+	char *machine; /* of the new copy */
+	/* The copy that is read: a snapshot of this volume, in a failover also an old copy, or for
+	 * a branch the live copy of the source's volume. */
+	char *from;
+	int64_t generation;
+	int driver;	/* enum volume_driver */
+	char *snapshot; /* its name; NULL: it is live */
+	bool chosen;	/* the operator has named its generation, so it need not be an ancestor */
+	bool temporary; /* the snapshot was made for this deploy, and need not outlast it */
+	int64_t epoch;	/* of the data, if that is older than the snapshot; otherwise 0 */
+};
+DEFINE_MODEL(fill);
+
+/* The origin of a branch, and how its manifest differs from that of its source. */
+struct lineage {
+	char *source;
+	char **ancestors;   /* the sources of the source, if that is a branch too */
+	int64_t revision;   /* of the source */
+	struct pairs hosts; /* host of the source → host of the branch */
+	int64_t replicas;   /* of each service that may have several; 0: as in the manifest */
+	char *machine;	    /* the only machine that it runs on, or NULL */
+	bool has_env;	    /* its manifests have `branch_env`, except that of a removal */
+	struct fill *volumes;
+	size_t n_volumes;
+	char *deploy;
+	char *operator_;
+	char *at; /* RFC 3339 */
+};
+DEFINE_MODEL(lineage);
+
+/* Turns a manifest into that of the branch `ns`. Returns one line for each route or port that is
+ * left out; the caller owns the list. */
+char **lineage_apply(const struct lineage *lineage, const char *ns, struct manifest *manifest);
+/* Returns the source and the ancestors; the caller owns the list. */
+char **lineage_sources(const struct lineage *lineage);
+/* Whether a route of the manifest has this host. */
+bool lineage_has_host(const struct manifest *manifest, const char *host);
+
+#endif

@@ -1,0 +1,28 @@
+/* A release is the manifest of one revision, together with the resolved id of each image. */
+#ifndef PLOYZ_MODEL_RELEASE_H
+#define PLOYZ_MODEL_RELEASE_H
+
+#include "lib/model/manifest/manifest.h"
+
+/* ployz.v1.manifest.<ns>: a release is written before the head that refers to it is committed. */
+struct release {
+	char *ns;
+	int64_t revision; /* revision that the deploy intended to commit */
+	int64_t number;	  /* release number within the namespace, starting at 1 */
+	char *deploy;
+	char *hash; /* release_hash */
+	struct manifest *manifest;
+	struct pairs digests; /* service → image id */
+	char *at;	      /* RFC 3339 */
+	char *nonce;	      /* identifies this write */
+};
+DEFINE_MODEL(release);
+
+/* Whether the release that is stored at the sequence named by a revision is that revision's. After
+ * a recovery that lost manifests, the sequence may hold a later one. `release` may be NULL. */
+bool release_is_of(const struct release *release, const char *ns, int64_t revision);
+
+/* SHA-256 over manifest and digests; owned by the caller. */
+char *release_hash(const struct manifest *manifest, const struct pairs *digests);
+
+#endif

@@ -1,0 +1,311 @@
+/* The copies of a volume on the machines, the requests that move them, and the record of a move. */
+#ifndef PLOYZ_MODEL_VOLUME_H
+#define PLOYZ_MODEL_VOLUME_H
+
+#include "lib/model/namespace/agent.h"
+#include "lib/model/namespace/namespace.h"
+
+/* The verbs of the revisions that change only the records of volumes. */
+#define VERB_VOLUME_RM "volume-rm"
+#define VERB_VOLUME_ADOPT "volume-adopt"
+#define VERB_VOLUME_IMPORT "volume-import"
+bool volume_is_verb(const char *verb);
+
+#define NEXT_POOL                                                                                 \
+	"on that machine, set `btrfs-pool` in ployz.conf to a directory on a mounted btrfs, and " \
+	"restart agentd"
+
+/* A copy goes from `receiving` through `confirmed` to `live`, and when it is moved, through
+ * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. A snapshot goes
+ * from `receiving` to `kept`. When it is promoted to the volume, it goes through `confirmed` to
+ * `live`, or back to `kept` if its deploy does not commit. */
+enum copy_state {
+	COPY_LIVE,
+	COPY_RECEIVING, /* incomplete; no container may mount it */
+	COPY_CONFIRMED, /* complete and synced; only the deploy that made it may mount it */
+	COPY_SEALED,	/* the source of a final pass; no container may run on it */
+	COPY_REPLACED,	/* a commit has named another copy; no container runs on it again */
+	COPY_KEPT,	/* a complete snapshot; it is only read */
+};
+extern const char *const copy_state_names[];
+
+/* How a copy is known to have the bytes of its source. */
+enum proof {
+	PROOF_NONE,	/* only names and metadata were compared, or an older version has made it */
+	PROOF_CONTENTS, /* both sides have computed the same digest of every file */
+	PROOF_FILE_SYSTEM, /* it shares the source's blocks, or is a btrfs stream */
+};
+extern const char *const proof_names[];
+
+enum capture_kind {
+	CAPTURE_MANUAL,
+	CAPTURE_DEPLOY,	 /* taken before a deploy */
+	CAPTURE_STANDBY, /* on another machine than its volume */
+	CAPTURE_EXPORT,	 /* agentd removes it after one export */
+};
+extern const char *const capture_kind_names[];
+#define STANDBY_NAME "standby"
+/* What a snapshot has captured. */
+struct capture {
+	int kind; /* enum capture_kind */
+	char *name;
+	int64_t revision; /* that was committed */
+	char *taken;	  /* RFC 3339; only for display, because clocks differ */
+	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
+	int64_t source;	  /* generation of the copy that was read; 0: not known */
+	int proof;	  /* enum proof */
+	bool written;	  /* a deploy that promoted it has started a container on it */
+	char *mark;	  /* the site of the mark that it has left at its source, or NULL */
+};
+/* The last write of its volume that a copy has. */
+struct data_age {
+	int64_t epoch; /* 0: the data is from outside the volume's history */
+	char *time;    /* RFC 3339; NULL: not known */
+};
+/* The last capture of a copy for one site, which is a machine or REWIND_OFFSITE; see rewind.h. */
+struct capture_mark {
+	char *site;
+	int64_t epoch;
+};
+struct capture_marks {
+	int64_t since;	  /* the captures up to this epoch need no mark */
+	int64_t accepted; /* epoch of a backup whose writes an operator has given up; 0: none */
+	struct capture_mark *items;
+	size_t count;
+};
+
+/* One generation of a volume on one machine. */
+struct volume_copy {
+	char *ns;
+	char *volume;
+	int64_t generation;
+	int state;	/* enum copy_state */
+	char *deploy;	/* deploy that set the state; NULL: the copy has always been live */
+	int64_t opened; /* sequence of that deploy's opening entry */
+	char *since;	/* when the state was set; RFC 3339 */
+	struct capture *capture; /* set in COPY_KEPT, and while a snapshot is being promoted */
+	bool resumable;		 /* in COPY_RECEIVING: a later deploy may continue from its files */
+	char *expires; /* for such a copy whose deploy has failed: when it is deleted; RFC 3339 */
+	struct data_age *age; /* NULL: it is live or a snapshot, or from an earlier release */
+	/* The remaining fields are observed, and never stored. */
+	struct capture_marks *marks; /* NULL: it has none */
+	char *engine_name;
+	int driver;	  /* enum volume_driver */
+	bool reflink;	  /* its file system can share the blocks of files */
+	bool guarded;	  /* it has a standby, so nothing starts on it before the head is read */
+	bool received;	  /* a deploy has made it from another copy */
+	int64_t promoted; /* epoch of the deploy that has promoted it from a snapshot; 0: none */
+	char **users;	  /* names of the containers that mount it, running or not */
+	int64_t bytes;	  /* disk space in use; -1: not measured */
+	int64_t files;	  /* -1: not measured */
+	int64_t read_ms;  /* time to read the files that have changed in the last minute */
+	char *error;	  /* why it cannot be measured or moved, or NULL */
+	bool absent;	  /* only its state is left; the engine has no such volume */
+	char *service;	  /* for the data in an image's VOLUME: its service, and its path there */
+	char *target;
+};
+/* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
+ * request. */
+struct volume_list {
+	char *ns;	/* NULL: all namespaces */
+	char **volumes; /* NULL: all volumes */
+	bool measure;
+};
+struct volume_listed {
+	struct volume_copy *copies;
+	size_t n_copies;
+	/* The data in the VOLUMEs of images: live while an instance mounts it, and then replaced.
+	 */
+	struct volume_copy *image_data;
+	size_t n_image_data;
+	bool measuring;
+	bool verifies; /* the machine compares the contents of the copies that it sends or receives
+			*/
+	bool promotes; /* a snapshot there can itself become its volume */
+	bool resumes;  /* the machine accepts `resumable` in an order */
+	bool marks;    /* the machine records ages and marks, and can read a replaced copy */
+	int64_t free_bytes; /* space for new volumes; -1: unknown */
+	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
+	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
+	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
+	char *hint;	    /* next step for `problem` */
+};
+
+/* A command about one copy. */
+struct volume_order {
+	struct agent_command command;
+	char *volume;
+	int64_t generation;
+	/* For adopt: the engine volume or absolute path that is copied; NULL: the copy exists. */
+	char *source;
+	/* The namespace of a copy that the deploy only reads. For clone, it is that of `basis`. */
+	char *origin;
+	/* The remaining fields describe the new copy. */
+	int driver;	/* enum volume_driver */
+	uint64_t quota; /* bytes; 0: none */
+	/* Generation of the volume on this machine: for clone the original, for receive a similar
+	 * copy that shortens the first pass; 0: none. */
+	int64_t basis;
+	bool native;	 /* the passes are btrfs streams */
+	bool guarded;	 /* see struct volume_copy */
+	bool disposable; /* a failed deploy removes it even if a container has run on it */
+	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
+	bool create;	 /* for provide: it may not exist yet */
+	bool input;	 /* for adopt: the data is an archive from the operator */
+	bool promote;	 /* for adopt: the copy is a snapshot, and becomes the volume */
+	struct capture *capture;     /* the copy becomes a snapshot */
+	struct data_age *age;	     /* of its data; NULL: not known */
+	struct capture_marks *marks; /* those of the copy that it succeeds, or NULL */
+	char *mark;		     /* for guard: the site of the deploy's capture, or NULL */
+	int64_t keep;		     /* for trim: how many snapshots of that kind stay */
+	int64_t oldest; /* for trim: the snapshots of earlier revisions go in any case */
+	/* For trim: the snapshots from which this record does not descend stay. With `promote`: the
+	 * record that the commit replaces, or NULL. */
+	struct head_volume *record;
+};
+/* Admits one connection to a machine's agentd. */
+struct ticket {
+	char *address; /* address:port to connect to */
+	char *token;
+	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
+	int64_t pass;
+	bool basis;    /* the target has a similar copy */
+	bool blocks;   /* the target compares the sums of blocks */
+	char *standby; /* the target's id if the copy becomes a standby, otherwise NULL */
+};
+/* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
+struct volume_send {
+	struct agent_command command;
+	char *volume;
+	int64_t generation;
+	int64_t pass; /* 1, 2, …; a failed pass is repeated under the next number */
+	bool final;   /* refused if the copy may change during the pass */
+	char *origin; /* as in struct volume_order */
+	bool native;
+	bool local; /* the target is on the same machine */
+	struct ticket ticket;
+	int64_t rate; /* bytes per second; 0: unlimited */
+};
+enum step_state { VOLUME_STEP_RUNNING, VOLUME_STEP_DONE, VOLUME_STEP_FAILED };
+extern const char *const step_state_names[];
+/* The state of a command about a copy. The command is repeated until the state is final. */
+struct volume_step {
+	int state;	       /* enum step_state */
+	char *reason;	       /* set in VOLUME_STEP_FAILED */
+	char *hint;	       /* next step for `reason`, or NULL */
+	struct ticket *ticket; /* receive: set in VOLUME_STEP_DONE */
+	int64_t done_bytes;    /* send, adopt: bytes sent so far */
+	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */
+	int64_t files;	       /* send, adopt: changed entries; confirm: all entries */
+	int64_t elapsed_ms;
+	char *digest;	/* confirm: digest of the names and metadata */
+	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
+			   read */
+	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
+	int64_t read_ms; /* measure: this field and the next are those of struct volume_copy */
+	bool reflink;
+	bool full;	  /* send, receive: the pass has failed for lack of disk space */
+	bool ended_early; /* send, receive: the pass has left its work to the next one */
+};
+/* A copy as the operator saw it before confirming its removal. */
+struct volume_shown {
+	int state;    /* enum copy_state */
+	char *deploy; /* this field and the next are those of struct volume_copy */
+	char *since;
+	int64_t sequence; /* of the namespace's last commit, which may be the command's own */
+	char *record;	  /* volume_record_key() of the copy that stays in use, or NULL */
+};
+/* agentd.volume.remove: deletes a copy that the namespace's head does not name. */
+struct volume_remove {
+	char *ns;
+	char *volume;
+	int64_t generation;
+	bool guard; /* the copy stays, and is only no longer guarded */
+	/* For `guard`: the namespace's last entry before the standbys were listed; 0: any. */
+	int64_t entry;
+	struct volume_shown *shown; /* NULL: the copy is removed in any state */
+};
+/* agentd.volume.accept: makes a standby a snapshot, or with `backup` changes the volume's marks. */
+struct volume_accept {
+	char *ns;
+	char *volume;
+	int64_t generation;
+	int64_t backup; /* its epoch */
+};
+/* agentd.volume.export and import. The answer has a ticket until the client has connected. */
+struct volume_archive {
+	char *ns;
+	char *volume;
+	int64_t generation; /* export: of the snapshot */
+	char *id;	    /* export: chosen by the client; import: the deploy */
+};
+
+/* ployz.v1.intent.volume.<ns>.<name>: the evidence of a move. It is appended before the commit, and
+ * counts once a head names `generation`. A removal has no `to`, and an adoption has `from` only if
+ * it replaces a record; neither has figures. */
+enum move_kind { MOVE_COPY, MOVE_REMOVE, MOVE_ADOPT, MOVE_RESTORE, MOVE_BRANCH, MOVE_IMPORT };
+struct volume_move {
+	int kind; /* enum move_kind */
+	char *ns;
+	char *volume;
+	char *deploy;
+	char *operator_;
+	char *from;
+	int64_t from_generation;
+	char *to;
+	int64_t generation;
+	char *source;  /* the engine volume, snapshot or namespace that was copied, or NULL */
+	int64_t bytes; /* size of all files */
+	int64_t files;
+	int64_t sent_bytes; /* of all passes */
+	int64_t passes;	    /* includes the final pass */
+	char *digest;
+	char *contents;	  /* digest of the files' bytes, for PROOF_CONTENTS */
+	int proof;	  /* enum proof */
+	bool in_place;	  /* the snapshot itself has become the volume */
+	int64_t copy_ms;  /* the passes while the services ran */
+	int64_t final_ms; /* the final pass and the confirmation */
+	int64_t pause_ms; /* how long the services were stopped or frozen */
+	char *at;	  /* RFC 3339 */
+	char *nonce;	  /* identifies this write */
+};
+DEFINE_MODEL(capture);
+DEFINE_MODEL(data_age);
+DEFINE_MODEL(capture_marks);
+DEFINE_MODEL(volume_copy);
+DEFINE_MODEL(volume_list);
+DEFINE_MODEL(volume_listed);
+DEFINE_MODEL(volume_order);
+DEFINE_MODEL(ticket);
+DEFINE_MODEL(volume_send);
+DEFINE_MODEL(volume_step);
+DEFINE_MODEL(volume_shown);
+DEFINE_MODEL(volume_remove);
+DEFINE_MODEL(volume_accept);
+DEFINE_MODEL(volume_archive);
+DEFINE_MODEL(volume_move);
+
+/* Returns the copy (borrowed), or NULL if the machine does not have it. */
+const struct volume_copy *volume_listed_find(const struct volume_listed *listed, const char *ns,
+					     const char *volume, int64_t generation);
+/* `time` may be NULL. The caller owns the result. */
+struct data_age *data_age_new(int64_t epoch, const char *time);
+/* Whether the copy, which may be NULL, has all its data. */
+bool volume_copy_is_complete(const struct volume_copy *copy);
+/* Returns a text that names the recorded copy, and differs after a move or a restore, and for a
+ * later volume of that name. The caller owns it. */
+char *volume_record_key(const char *ns, const struct head_volume *record);
+/* Whether Docker and Podman accept this name for a volume. */
+bool volume_engine_name_valid(const char *name);
+/* agentd has this file, for a namespace, a volume and a generation, unless that copy is live. */
+#define VOLUME_STATE_FILE "copy.%s.%s.%lld.json"
+/* Sets `why` to the reason and the next step for a volume that a committed service mounts, and
+ * returns a negative errno. */
+int volume_refuse_mounted(const char *ns, const char *service, const char *machine,
+			  struct failure *why);
+/* Returns 0 if no container mounts the copy, and otherwise a negative errno with `why`. `copy` and
+ * `head` may be NULL. */
+int volume_copy_check_unused(const struct volume_copy *copy, const struct head *head,
+			     const char *machine, struct failure *why);
+
+#endif

@@ -1,0 +1,178 @@
+/* Orders the snapshots of a volume by the log, and finds from which of them its data descends
+ * (pure). */
+#include "lib/model/rules/descent.h"
+
+#include <string.h>
+
+#include "lib/base/mem.h"
+#include "lib/base/str.h"
+#include "lib/model/rules/refit.h"
+
+/* A deploy gives a new copy the first generation above its epoch that is free. */
+int64_t descent_first_epoch(int64_t generation)
+{
+	return generation - 1;
+}
+
+int64_t descent_made_epoch(const struct volume_copy *copy)
+{
+	return copy->promoted ?: descent_first_epoch(copy->generation);
+}
+
+int64_t descent_epoch(const struct volume_copy *copy)
+{
+	return copy->capture->epoch ?: descent_first_epoch(copy->generation);
+}
+
+bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b)
+{
+	return descent_epoch(a) > descent_epoch(b);
+}
+
+enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch)
+{
+	for (size_t i = 0; i < record->n_gaps; i++)
+		if (epoch > record->gaps[i].after && epoch < record->gaps[i].before)
+			return record->gaps[i].after ? DESCENT_LOST : DESCENT_EARLIER;
+	return DESCENT_ANCESTOR;
+}
+
+static bool ends_in(const struct gap *gap, int64_t first, int64_t last)
+{
+	return gap && first < gap->before && last > gap->after && last <= gap->before;
+}
+
+const struct gap *descent_gap_of(const struct head_volume *record, int64_t first, int64_t last)
+{
+	const struct gap *found = NULL;
+
+	for (size_t i = 0; record && i <= record->n_gaps; i++) {
+		const struct gap *gap = i < record->n_gaps ? &record->gaps[i] : record->rewound;
+
+		if (ends_in(gap, first, last) && (!found || gap->after < found->after))
+			found = gap;
+	}
+	return found;
+}
+
+bool descent_is_download(const struct capture *capture)
+{
+	return !capture->source && str_starts(capture->name ?: "", RESTORATION_LABEL);
+}
+
+enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
+{
+	enum descent descent = DESCENT_ANCESTOR;
+
+	/* The epoch of a download is that of its arrival. It has only the writes of its backup. */
+	if (!record || descent_is_download(copy->capture))
+		return DESCENT_ANCESTOR;
+	descent = descent_of_epoch(record, descent_epoch(copy));
+	if (descent == DESCENT_ANCESTOR && descent_is_ahead(record, copy->capture->source))
+		return DESCENT_LOST;
+	return descent;
+}
+
+const char *descent_text(enum descent descent)
+{
+	return descent == DESCENT_EARLIER ? "is of an earlier volume with this name"
+					  : "has writes that the volume has lost";
+}
+
+bool descent_is_standby(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return copy->capture && copy->capture->kind == CAPTURE_STANDBY && !copy->absent &&
+	       (!record || streq(record->name, copy->volume)) &&
+	       descent_of(record, copy) == DESCENT_ANCESTOR;
+}
+
+bool descent_is_ahead(const struct head_volume *record, int64_t generation)
+{
+	int64_t known = record->n_gaps ? record->gaps[record->n_gaps - 1].before : 0;
+
+	return generation > record->generation && descent_first_epoch(generation) > known;
+}
+
+bool descent_copy_is_ahead(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return copy->generation != record->generation &&
+	       descent_is_ahead(record, copy->promoted ? copy->promoted + 1 : copy->generation);
+}
+
+bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return record->mode != VOLUME_SHARED && copy->state == COPY_LIVE &&
+	       (copy->guarded || copy->received) && descent_copy_is_ahead(record, copy);
+}
+
+char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
+			 int64_t generation)
+{
+	return xasprintf("to continue with the newer data, run `ployzctl volume adopt %s/%s --on "
+			 "%s`; to delete it, run `ployzctl volume rm %s/%s --on %s --generation "
+			 "%lld`",
+			 ns, record->name, machine, ns, record->name, machine,
+			 (long long)generation);
+}
+
+char *descent_snapshot_step(const struct volume_copy *copy, const char *machine)
+{
+	return xasprintf("to replace the volume's data with it, run `ployzctl volume restore %s/%s "
+			 "%s --generation %lld`; to delete it, run `ployzctl volume rm %s/%s "
+			 "--on %s --generation %lld`",
+			 copy->ns, copy->volume, copy->capture->name, (long long)copy->generation,
+			 copy->ns, copy->volume, machine, (long long)copy->generation);
+}
+
+const struct head_volume *descent_needs_image(const struct head *head,
+					      const struct head_service *service,
+					      const char *machine)
+{
+	const char *home = service->n_slots && service->digest ? service->slots[0].machine : NULL;
+
+	for (size_t i = 1; home && i < service->n_slots; i++)
+		if (!streq(service->slots[i].machine, home))
+			return NULL;
+	for (size_t i = 0; home && i < head->n_volumes; i++)
+		if (streq(head->volumes[i].machine, home) &&
+		    strv_contains(head->volumes[i].standbys, machine))
+			return &head->volumes[i];
+	return NULL;
+}
+
+void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
+{
+	if (!after)
+		record->n_gaps = 0;
+	if (after + 1 >= epoch)
+		return;
+	if (record->n_gaps >= GAPS_MAX) {
+		record->gaps[1].after = MIN2(record->gaps[0].after, record->gaps[1].after);
+		memmove(record->gaps, record->gaps + 1, --record->n_gaps * sizeof(*record->gaps));
+	}
+	*array_add(record->gaps, record->n_gaps) = (struct gap){ after, epoch };
+}
+
+void descent_add_ancestor(struct head_volume *record, int64_t epoch)
+{
+	_cleanup_free_ struct gap *gaps = steal(record->gaps);
+	size_t count = record->n_gaps;
+
+	record->n_gaps = 0;
+	for (size_t i = 0; i < count; i++) {
+		bool inside = epoch > gaps[i].after && epoch < gaps[i].before;
+
+		descent_add_gap(record, gaps[i].after, inside ? epoch : gaps[i].before);
+		if (inside)
+			descent_add_gap(record, epoch, gaps[i].before);
+	}
+}
+
+void descent_set_rewound(struct head_volume *record, int64_t after, int64_t epoch)
+{
+	free(steal(record->rewound));
+	if (!after)
+		return;
+	record->rewound = xmalloc(sizeof(*record->rewound));
+	*record->rewound = (struct gap){ after, epoch };
+}

@@ -1,0 +1,403 @@
+/* Decides from the answers of both machines whether volumes can be copied, and how (pure). */
+#include "lib/model/rules/move-check.h"
+
+#include <stdlib.h>
+
+#include "lib/base/mem.h"
+#include "lib/base/str.h"
+#include "lib/model/rules/descent.h"
+
+/* A target needs this much space beyond the volumes, and a twentieth of their size, because they
+ * grow during the copy and file systems differ. */
+#define SPARE_BYTES (64ll << 20)
+#define SPARE_DIVISOR 20
+/* With more files, linking each of them would freeze the writers for longer than a final pass. */
+#define REFLINK_FILES_MAX 10000
+/* A smaller volume is sent again so fast that a partial copy of it is of no use. */
+#define RESUMABLE_BYTES_MIN (16LL << 20)
+
+void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
+	      const char *site, struct move_survey **surveys, size_t *count)
+{
+	const struct fill *fill = volume->fill;
+	struct move_survey survey = {
+		.ns = plan->ns,
+		.to_ns = plan->ns,
+		.volume = volume->name,
+		.from = volume->from ? volume->from : volume->machine,
+		.to = volume->machine,
+		.generation = volume->generation,
+		.driver = volume->driver,
+	};
+
+	if (volume->snapshot) {
+		struct move_survey snapshot = survey;
+
+		snapshot.role = ROLE_SNAPSHOT;
+		snapshot.to = site ? site : survey.from;
+		snapshot.driver = volume->from_driver ? volume->from_driver : volume->driver;
+		*array_add(*surveys, *count) = snapshot;
+	}
+	if (fill) {
+		survey.role = origin ? ROLE_BRANCH : ROLE_RESTORE;
+		survey.ns = origin ? origin : plan->ns;
+		survey.from = fill->from;
+		survey.generation = fill->generation;
+		survey.fill = fill;
+		survey.replaced = streq(volume->from, volume->machine) ? volume->generation : 0;
+	}
+	if (fill || volume->from)
+		*array_add(*surveys, *count) = survey;
+}
+
+const struct volume_copy *move_source(const struct move_survey *survey)
+{
+	return volume_listed_find(survey->source, survey->ns, survey->volume, survey->generation);
+}
+
+enum move_method move_method(const struct move_survey *survey)
+{
+	const struct volume_copy *copy = move_source(survey);
+	bool here = survey->role != ROLE_MOVE && streq(survey->from, survey->to);
+
+	if (survey->in_place)
+		return METHOD_IN_PLACE;
+	if (copy->driver == VOLUME_BTRFS && survey->driver == VOLUME_BTRFS)
+		return here ? METHOD_SNAPSHOT : METHOD_STREAM;
+	if (here && copy->reflink && copy->driver != VOLUME_BTRFS &&
+	    survey->driver != VOLUME_BTRFS &&
+	    (copy->files <= REFLINK_FILES_MAX || survey->role == ROLE_RESTORE))
+		return METHOD_REFLINK;
+	return METHOD_RSYNC;
+}
+
+const struct volume_copy *move_partial(const struct volume_listed *listed, const char *ns,
+				       const char *volume)
+{
+	const struct volume_copy *newest = NULL;
+
+	for (size_t i = 0; listed && i < listed->n_copies; i++) {
+		const struct volume_copy *copy = &listed->copies[i];
+
+		if (copy->resumable && !copy->absent && streq(copy->ns, ns) &&
+		    (!volume || streq(copy->volume, volume)) &&
+		    (!newest || copy->generation > newest->generation))
+			newest = copy;
+	}
+	return newest;
+}
+
+bool move_is_resumable(const struct move_survey *survey)
+{
+	return survey->target->resumes && survey->source->verifies &&
+	       !streq(survey->from, survey->to) && survey->driver != VOLUME_BTRFS &&
+	       move_source(survey)->bytes >= RESUMABLE_BYTES_MIN;
+}
+
+/* Returns the disk space that the new copy takes over from a partial one. */
+static int64_t resumed_bytes(const struct move_survey *survey)
+{
+	const struct volume_copy *partial =
+		move_partial(survey->target, survey->to_ns, survey->volume);
+
+	return partial && move_is_resumable(survey) ? MAX2(partial->bytes, (int64_t)0) : 0;
+}
+
+/* A snapshot that an operator has kept stays one for as long as its volume has data. */
+bool move_may_promote(const struct move_survey *survey)
+{
+	const struct volume_copy *copy = move_source(survey);
+	const struct volume_copy *current =
+		volume_listed_find(survey->target, survey->ns, survey->volume, survey->replaced);
+
+	if (survey->role != ROLE_RESTORE || !streq(survey->from, survey->to) ||
+	    !survey->target->promotes || !copy->capture || copy->capture->kind == CAPTURE_EXPORT ||
+	    (copy->driver == VOLUME_BTRFS) != (survey->driver == VOLUME_BTRFS))
+		return false;
+	return !volume_copy_is_complete(current) || (survey->fill && survey->fill->temporary);
+}
+
+static bool is_standby(const struct volume_copy *copy)
+{
+	return copy->capture && copy->capture->kind == CAPTURE_STANDBY;
+}
+
+char **move_notes(const struct move_survey *survey)
+{
+	const struct volume_copy *copy = move_source(survey);
+	_cleanup_free_ char *name = NULL;
+	char **lines = NULL;
+
+	if (resumed_bytes(survey)) {
+		_cleanup_free_ char *size = size_human((uint64_t)resumed_bytes(survey));
+
+		strv_push(
+			&lines,
+			xasprintf("volume %s/%s continues from a partial copy of %s on machine %s",
+				  survey->to_ns, survey->volume, size, survey->to));
+	}
+	if (survey->role != ROLE_RESTORE || !copy->capture)
+		return lines;
+	name = is_standby(copy) ? xstrdup("the standby")
+				: xasprintf("snapshot %s", copy->capture->name);
+	if (survey->in_place)
+		strv_push(&lines,
+			  xasprintf("%s itself becomes volume %s/%s, because %s on machine %s; a "
+				    "failure leaves it there, with what the services have written",
+				    name, survey->ns, survey->volume,
+				    copy->state == COPY_KEPT ? "there is no room for another copy"
+							     : "an earlier attempt has begun that",
+				    survey->to));
+	if (copy->capture->written)
+		strv_push(&lines, xasprintf("warning: an earlier attempt has started a container "
+					    "on %s of volume %s/%s, which may have changed it",
+					    name, survey->ns, survey->volume));
+	return lines;
+}
+
+/* Only a failover names such a copy, with the epoch that the ranking has given it. */
+static bool reads_old_copy(const struct move_survey *survey)
+{
+	return survey->role == ROLE_RESTORE && survey->fill && survey->fill->epoch &&
+	       !survey->fill->temporary;
+}
+
+bool move_captures(const struct move_survey *survey)
+{
+	return survey->role == ROLE_BRANCH || survey->role == ROLE_SNAPSHOT ||
+	       (reads_old_copy(survey) && !survey->fill->snapshot);
+}
+
+bool move_freezes(const struct move_survey *surveys, size_t count)
+{
+	size_t captures = 0;
+	bool atomic = true;
+
+	for (size_t i = 0; i < count; i++) {
+		enum move_method method = move_method(&surveys[i]);
+
+		if (!move_captures(&surveys[i]))
+			continue;
+		captures++;
+		atomic &= method == METHOD_SNAPSHOT || method == METHOD_STREAM;
+	}
+	return captures > 1 || !atomic;
+}
+
+bool move_is_verified(const struct move_survey *survey)
+{
+	return move_method(survey) != METHOD_RSYNC ||
+	       (survey->source->verifies && survey->target->verifies);
+}
+
+char *move_unverified(const struct move_survey *survey)
+{
+	if (move_is_verified(survey))
+		return NULL;
+	return xasprintf(
+		"the contents of the copy of volume %s/%s are not verified, because machine "
+		"%s has an older version; upgrade it first",
+		survey->ns, survey->volume, survey->source->verifies ? survey->to : survey->from);
+}
+
+int64_t move_with_margin(int64_t bytes)
+{
+	return bytes + bytes / SPARE_DIVISOR + SPARE_BYTES;
+}
+
+int64_t move_room(const struct move_survey *survey)
+{
+	return survey->driver == VOLUME_BTRFS ? survey->target->pool_bytes
+					      : survey->target->free_bytes;
+}
+
+static int refuse(const struct move_survey *survey, const char *machine, const char *reason,
+		  const char *hint, struct failure *failure)
+{
+	static const char *const verbs[] = {
+		[ROLE_MOVE] = "move",
+		[ROLE_RESTORE] = "restore",
+		[ROLE_BRANCH] = "copy",
+		[ROLE_SNAPSHOT] = "take a snapshot of",
+	};
+
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot %s volume %s/%s: on machine %s, %s", verbs[survey->role],
+			   survey->ns, survey->volume, machine, reason);
+}
+
+/* A sealed or confirmed copy that the head names is left from an earlier deploy, and agentd is
+ * about to make it live. */
+static const char *unusable(const struct move_survey *survey, const struct volume_copy *copy)
+{
+	if (!copy)
+		return "the engine does not have it";
+	if (copy->error)
+		return copy->error;
+	if (reads_old_copy(survey) &&
+	    copy->state == (move_captures(survey) ? COPY_LIVE : COPY_REPLACED))
+		return survey->source->marks ? NULL : "agentd is too old to read an old copy";
+	if (copy->state == COPY_REPLACED)
+		return "a newer copy has replaced it";
+	if (copy->state == COPY_RECEIVING)
+		return "it is incomplete";
+	/* The deploy that promotes it has not committed. */
+	if (copy->state == COPY_CONFIRMED && move_may_promote(survey))
+		return NULL;
+	if ((copy->state == COPY_KEPT) != (survey->role == ROLE_RESTORE))
+		return copy->state == COPY_KEPT ? "it is a snapshot" : "it is not a snapshot";
+	return NULL;
+}
+
+static int check_source(const struct move_survey *survey, struct failure *failure)
+{
+	const char *reason = unusable(survey, move_source(survey));
+	_cleanup_free_ char *show = xasprintf("run `ployzctl volume show %s/%s` to see its copies",
+					      survey->ns, survey->volume);
+
+	if (survey->source->problem)
+		return refuse(survey, survey->from, survey->source->problem, survey->source->hint,
+			      failure);
+	return reason ? refuse(survey, survey->from, reason, show, failure) : 0;
+}
+
+static int check_target(const struct move_survey *survey, struct failure *failure)
+{
+	const struct volume_listed *target = survey->target;
+
+	if (target->problem)
+		return refuse(survey, survey->to, target->problem, target->hint, failure);
+	if (survey->driver == VOLUME_BTRFS && target->pool_bytes < 0)
+		return refuse(survey, survey->to,
+			      target->pool_problem ? target->pool_problem
+						   : "there is no pool for the driver btrfs",
+			      NEXT_POOL, failure);
+	return 0;
+}
+
+int move_check_ends(const struct move_survey *survey, struct failure *failure)
+{
+	return check_source(survey, failure) ?: check_target(survey, failure);
+}
+
+static bool takes_space(const struct move_survey *survey)
+{
+	return move_method(survey) == METHOD_RSYNC || move_method(survey) == METHOD_STREAM;
+}
+
+int64_t move_needed(const struct move_survey *surveys, size_t count,
+		    const struct move_survey *survey)
+{
+	int64_t needed = 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (streq(surveys[i].to, survey->to) && takes_space(&surveys[i]) &&
+		    (surveys[i].driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS))
+			needed += MAX2(move_source(&surveys[i])->bytes - resumed_bytes(&surveys[i]),
+				       (int64_t)0);
+	return move_with_margin(needed);
+}
+
+static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)
+{
+	return move_room(survey) < 0 || move_room(survey) >= move_needed(surveys, count, survey);
+}
+
+bool move_refreshes(const struct move_survey *survey)
+{
+	for (size_t i = 0; survey->standby && i < survey->target->n_copies; i++) {
+		const struct volume_copy *copy = &survey->target->copies[i];
+
+		if (is_standby(copy) && !copy->absent && streq(copy->ns, survey->ns) &&
+		    streq(copy->volume, survey->volume))
+			return true;
+	}
+	return false;
+}
+
+static int refuse_space(const struct move_survey *survey, int64_t needed, struct failure *failure)
+{
+	_cleanup_free_ char *needs = size_human((uint64_t)needed);
+	_cleanup_free_ char *has = size_human((uint64_t)move_room(survey));
+	_cleanup_free_ char *reason =
+		xasprintf("%s of disk space is free, but the %s needs %s", has,
+			  survey->role == ROLE_MOVE ? "move" : "copy", needs);
+
+	if (move_refreshes(survey))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "free space there, or choose another machine with --on MACHINE",
+				   "cannot refresh the standby of volume %s/%s: on machine %s, %s "
+				   "beside the old standby, which stays usable",
+				   survey->ns, survey->volume, survey->to, reason);
+	return refuse(
+		survey, survey->to, reason,
+		streq(survey->from, survey->to)
+			? "free space there (`ployzctl volume ls` shows old copies)"
+			: "free space there (`ployzctl volume ls` shows old copies), or choose "
+			  "another machine",
+		failure);
+}
+
+int move_check(struct move_survey *surveys, size_t count, struct failure *failure)
+{
+	int r = 0;
+
+	for (size_t i = 0; r == 0 && i < count; i++) {
+		surveys[i].in_place = false;
+		r = move_check_ends(&surveys[i], failure);
+	}
+	/* A snapshot that is still being promoted cannot be read. */
+	for (size_t i = 0; r == 0 && i < count; i++)
+		surveys[i].in_place = move_may_promote(&surveys[i]) &&
+				      (move_source(&surveys[i])->state != COPY_KEPT ||
+				       !fits(surveys, count, &surveys[i]));
+	for (size_t i = 0; r == 0 && i < count; i++)
+		if (!surveys[i].in_place && !fits(surveys, count, &surveys[i]))
+			r = refuse_space(&surveys[i], move_needed(surveys, count, &surveys[i]),
+					 failure);
+	return r;
+}
+
+/* --- the data */
+
+static int check_descent(const struct move_survey *survey, const struct head *head,
+			 struct failure *failure)
+{
+	const struct head_volume *record = head ? head_volume(head, survey->volume, NULL) : NULL;
+	const struct volume_copy *copy = move_source(survey);
+	_cleanup_free_ char *hint = NULL;
+
+	if (survey->role != ROLE_RESTORE || !is_standby(copy) || survey->fill->chosen ||
+	    descent_is_standby(record, copy))
+		return 0;
+	hint = descent_snapshot_step(copy, survey->from);
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot use the standby of volume %s/%s on machine %s: it %s",
+			   survey->ns, survey->volume, survey->from,
+			   descent_text(descent_of(record, copy)));
+}
+
+static int check_quota(const struct move_survey *survey, const struct manifest *manifest,
+		       struct failure *failure)
+{
+	const struct volume *volume = manifest ? manifest_volume(manifest, survey->volume) : NULL;
+	const struct volume_copy *copy = move_source(survey);
+	const uint64_t bytes = (uint64_t)MAX2(copy->bytes, (int64_t)0);
+	_cleanup_free_ char *size = NULL, *limit = NULL;
+
+	/* The pool may have compressed what it already has. */
+	if (survey->role == ROLE_SNAPSHOT || !volume || !volume->quota || bytes <= volume->quota ||
+	    copy->driver == VOLUME_BTRFS)
+		return 0;
+	size = size_human(bytes);
+	limit = size_human(volume->quota);
+	return failure_set(failure, FAILURE_REFUSED, "raise its `quota`",
+			   "cannot copy volume %s/%s: it has %s, but its quota is %s", manifest->ns,
+			   survey->volume, size, limit);
+}
+
+int move_check_data(const struct move_survey *survey, const struct head *head,
+		    const struct manifest *manifest, struct failure *failure)
+{
+	return check_descent(survey, head, failure) ?: check_quota(survey, manifest, failure);
+}

@@ -1,0 +1,116 @@
+/* Estimates the pause of the services whose volumes are copied (pure). */
+#include "lib/model/rules/move-check.h"
+
+#include "lib/base/str.h"
+
+#define USEC_PER_MS 1000U
+#define STOP_USEC 2000000U /* to stop and start the instances */
+#define FREEZE_FIXED_USEC 300000U
+#define FILE_USEC 30U /* for three walks of the tree */
+#define READ_BYTES_PER_USEC 1000U
+/* With an older machine, rsync searches the changed files, and sends them to this or another one.
+ */
+#define SEARCH_BYTES_PER_USEC 400U
+#define SEARCH_REMOTE_BYTES_PER_USEC 50U
+/* The round trips of a final pass, and those of the rollout's commands during a pause.
+ * tests/cluster/volumes/distance.t compares them with real pauses. */
+#define PASS_ROUND_TRIPS 12U
+#define STREAM_ROUND_TRIPS 2U
+#define STOP_ROUND_TRIPS 25U
+#define FREEZE_ROUND_TRIPS 6U
+
+static uint64_t known(int64_t count)
+{
+	return count > 0 ? (uint64_t)count : 0;
+}
+
+/* Whether the services are stopped for a final pass, as opposed to being frozen or restarted. */
+static bool stops(const struct move_survey *surveys, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (surveys[i].role == ROLE_MOVE)
+			return true;
+	return false;
+}
+
+static uint64_t final_pass_usec(const struct move_survey *survey, bool busy)
+{
+	const struct volume_copy *copy = move_source(survey);
+	const uint64_t recent = known(copy->read_ms) * USEC_PER_MS;
+	uint64_t rate = READ_BYTES_PER_USEC;
+
+	if (!move_is_verified(survey))
+		rate = streq(survey->from, survey->to) ? SEARCH_BYTES_PER_USEC
+						       : SEARCH_REMOTE_BYTES_PER_USEC;
+	return busy ? MAX2(recent, known(copy->bytes) / rate) : recent;
+}
+
+void move_take_peers(struct move_survey *survey, const struct peer_list *peers,
+		     const char *executor)
+{
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		const struct peer_view *peer = &peers->peers[i];
+
+		if (streq(peer->machine, survey->to))
+			survey->target_rtt_usec = known(peer->rtt_usec);
+		if (streq(peer->machine, executor))
+			survey->rollout_rtt_usec = known(peer->rtt_usec);
+	}
+}
+
+/* The volumes are copied at the same time, so only the most distant one counts. */
+static uint64_t distance_usec(const struct move_survey *surveys, size_t count)
+{
+	const unsigned commands = stops(surveys, count) ? STOP_ROUND_TRIPS : FREEZE_ROUND_TRIPS;
+	uint64_t longest = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct move_survey *survey = &surveys[i];
+		const unsigned pass = move_method(survey) == METHOD_STREAM ? STREAM_ROUND_TRIPS
+									   : PASS_ROUND_TRIPS;
+		const uint64_t farthest = MAX2(survey->target_rtt_usec, survey->rollout_rtt_usec);
+
+		longest = MAX2(longest, pass * survey->target_rtt_usec + commands * farthest);
+	}
+	return longest;
+}
+
+uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy)
+{
+	uint64_t usec = stops(surveys, count) ? STOP_USEC : FREEZE_FIXED_USEC;
+
+	if (!stops(surveys, count) && !move_freezes(surveys, count))
+		return 0;
+	for (size_t i = 0; i < count; i++) {
+		const enum move_method method = move_method(&surveys[i]);
+
+		if (method != METHOD_SNAPSHOT)
+			usec += known(move_source(&surveys[i])->files) * FILE_USEC;
+		if (method == METHOD_RSYNC)
+			usec += final_pass_usec(&surveys[i], busy);
+	}
+	return usec + distance_usec(surveys, count);
+}
+
+char *move_pause_text(const struct move_survey *surveys, size_t count)
+{
+	const uint64_t usec = move_pause_usec(surveys, count, false);
+	_cleanup_free_ char *pause = duration_human(usec);
+	_cleanup_free_ char *busy = duration_human(move_pause_usec(surveys, count, true));
+	_cleanup_free_ char *estimate =
+		streq(pause, busy)
+			? xstrdup(pause)
+			: xasprintf("%s (%s if every file is being written)", pause, busy);
+
+	if (stops(surveys, count))
+		return xasprintf(
+			"estimated pause: %s, plus the time that the services need to stop "
+			"and to become ready",
+			estimate);
+	if (usec)
+		return xasprintf("estimated pause of namespace %s: %s, and at most %llu s",
+				 surveys->ns, estimate, FREEZE_USEC / 1000000);
+	return count && move_captures(surveys)
+		       ? xasprintf("namespace %s is not paused", surveys->ns)
+		       : NULL;
+}

@@ -1,0 +1,163 @@
+/* Words the next steps and the warnings that follow from the ranking of a volume's copies (pure).
+ */
+#include "lib/base/mem.h"
+#include "lib/base/str.h"
+#include "lib/model/rules/move-check.h"
+#include "lib/model/rules/salvage.h"
+
+char *salvage_describe(const struct salvage_choice *choice)
+{
+	const struct capture *capture = choice->copy ? choice->copy->capture : NULL;
+
+	if (!choice->copy)
+		return xasprintf("the off-site backup of %s", choice->taken);
+	if (capture && capture->kind == CAPTURE_STANDBY)
+		return xasprintf("the standby of %s", capture->taken ?: "unknown age");
+	if (capture)
+		return xasprintf("snapshot %s of %s", capture->name,
+				 capture->taken ?: "unknown age");
+	if (!salvage_is_old(choice->copy))
+		return xstrdup("the unrecorded copy");
+	if (salvage_is_leftover(choice->copy))
+		return xstrdup("the copy of a failed attempt");
+	return xstrdup(choice->descent == DESCENT_ANCESTOR ? "the data from before the move"
+							   : "the replaced copy");
+}
+
+char *salvage_adoption(const char *machine, const struct volume_copy *copy)
+{
+	_cleanup_free_ char *what = salvage_describe(&(struct salvage_choice){ .copy = copy });
+	_cleanup_free_ char *command = salvage_adopt_command(machine, NULL, copy);
+
+	return xasprintf("to use %s, run `%s`", what, command);
+}
+
+/* A replaced copy never runs again, so its adoption needs room for another one. Not every caller
+ * has measured it. */
+static void put_room(struct strbuf *text, const struct salvage_choice *choice)
+{
+	const struct volume_copy *copy = choice->copy;
+	const int64_t room = copy ? choice->machine->listed->free_bytes : -1;
+	_cleanup_free_ char *size = NULL;
+
+	if (room < 0 || copy->state != COPY_REPLACED || (copy->bytes >= 0 && copy->bytes < room))
+		return;
+	if (copy->bytes < 0) {
+		strbuf_printf(text, " (machine %s needs room to copy it)",
+			      choice->machine->member->id);
+		return;
+	}
+	size = size_human((uint64_t)move_with_margin(copy->bytes));
+	strbuf_printf(text, ", make room for %s on machine %s", size, choice->machine->member->id);
+}
+
+static void put_step(struct strbuf *text, const struct salvage_choice *choice)
+{
+	_cleanup_free_ char *what = salvage_describe(choice);
+
+	if (choice->method == SALVAGE_FAILOVER)
+		strbuf_printf(text, "to continue on machine %s with %s",
+			      choice->machine->member->id, what);
+	else
+		strbuf_printf(text, "to use %s", what);
+	if (choice->obstacle)
+		strbuf_printf(text, " (no failover is possible: %s)", choice->obstacle);
+	if (choice->descent == DESCENT_LOST)
+		strbuf_puts(text,
+			    ", which may have writes that a failover or restore has discarded");
+	if (choice->descent == DESCENT_EARLIER)
+		strbuf_puts(text,
+			    ", which is from before the volume was created, imported or adopted");
+	put_room(text, choice);
+	strbuf_printf(text, ", run `%s`", choice->commands[0]);
+	for (char **command = choice->commands + 1; *command; command++)
+		strbuf_printf(text, "%s `%s`", command[1] ? "," : " and then", *command);
+	if (choice->needs_placement)
+		strbuf_printf(
+			text,
+			", and deploy the namespace with a `placement` that admits machine %s",
+			choice->machine->member->id);
+}
+
+char *salvage_step(const struct salvage_choice *choice)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	put_step(&text, choice);
+	return strbuf_steal(&text);
+}
+
+/* Whether an operator may prefer the later choice: it lacks the discarded writes, or it needs no
+ * adoption or no repository. */
+static bool is_alternative(const struct salvage_choice *first, const struct salvage_choice *later)
+{
+	if (later->descent != DESCENT_ANCESTOR)
+		return false;
+	return first->descent != DESCENT_ANCESTOR ||
+	       (first->method != SALVAGE_FAILOVER && later->method != SALVAGE_ADOPTION);
+}
+
+static void put_silent_standby(struct strbuf *text, const struct salvage *s)
+{
+	for (size_t i = 0; s->record && i < s->n_machines; i++) {
+		const char *id = s->machines[i].member->id;
+
+		if (!s->machines[i].listed && !streq(id, s->record->machine) &&
+		    strv_contains(s->record->standbys, id))
+			strbuf_printf(text,
+				      "; machine %s has not listed its standby, which may be newer",
+				      id);
+	}
+}
+
+/* The standbys in agentd's status lack the names that an adoption needs. */
+static char *offer_of(const struct salvage *s, const struct salvage_choice *choices, size_t count)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	if (s->names_failover && salvage_needs_failover(s) && salvage_is_readable(choices)) {
+		strbuf_printf(&text, "run `ployzctl failover %s`", s->record->machine);
+		put_silent_standby(&text, s);
+		return strbuf_steal(&text);
+	}
+	if ((s->offsite_unknown && !choices[0].current) ||
+	    (choices[0].method == SALVAGE_ADOPTION && salvage_is_old(choices[0].copy) &&
+	     !choices[0].copy->engine_name))
+		return xasprintf(NEXT_SALVAGE, s->head->ns, s->volume);
+	put_step(&text, &choices[0]);
+	for (size_t i = 1; i < count && !s->offsite_unknown; i++)
+		if (is_alternative(&choices[0], &choices[i])) {
+			strbuf_puts(&text, "; or, for older data, ");
+			put_step(&text, &choices[i]);
+			break;
+		}
+	if (!choices[0].current)
+		put_silent_standby(&text, s);
+	return strbuf_steal(&text);
+}
+
+char *salvage_offer(const struct salvage *s)
+{
+	size_t count = 0;
+	struct salvage_choice *choices = salvage_rank(s, &count);
+	char *offer = count ? offer_of(s, choices, count) : NULL;
+
+	salvage_choices_free(choices, count);
+	return offer;
+}
+
+char *salvage_warning(const struct salvage *s, const struct volume_copy *used)
+{
+	size_t count = 0;
+	struct salvage_choice *choices = salvage_rank(s, &count);
+	struct strbuf text = STRBUF_INIT;
+
+	if (count && choices[0].copy != used && choices[0].descent != DESCENT_EARLIER) {
+		strbuf_printf(&text,
+			      "warning: volume %s/%s has a newer copy; instead of this command, ",
+			      s->head->ns, s->volume);
+		put_step(&text, &choices[0]);
+	}
+	salvage_choices_free(choices, count);
+	return text.text;
+}

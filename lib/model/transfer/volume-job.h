@@ -1,0 +1,82 @@
+/* The messages between agentd and ployz-volume.
+ *
+ * Each connection to the helper's SOCK_SEQPACKET socket carries one job. agentd sends one message,
+ * with the stream's descriptor if the job has one. The helper answers with any number of
+ * struct volume_step in VOLUME_STEP_RUNNING, and then with a final one. It ends the job and its
+ * processes when agentd closes the connection. */
+#ifndef PLOYZ_MODEL_VOLUME_JOB_H
+#define PLOYZ_MODEL_VOLUME_JOB_H
+
+#include "lib/model/namespace/volume.h"
+
+#define VOLUME_SOCKET_DEFAULT "/run/ployz/volume.sock"
+#define VOLUME_MESSAGE_MAX 16384 /* bytes */
+#define ENGINE_DATA "_data"	 /* the directory with the files of a volume, in both engines */
+
+/* The arguments with which tar writes all that a volume may hold to its standard output. */
+/* Unchanged files give the same bytes in each archive, so that a backup can share them. */
+#define TAR_CREATE_OPTIONS                                                               \
+	"--create", "--file=-", "--format=pax", "--numeric-owner", "--sparse", "--acls", \
+		"--xattrs", "--sort=name", "--pax-option=delete=atime,delete=ctime"
+
+enum job_kind {
+	JOB_CHECK,   /* fails if rsync cannot run confined; reports the free space */
+	JOB_MEASURE, /* reports the disk space in use and the entries; fails if they cannot move */
+	JOB_SEND,    /* sends what has changed since the last successful pass of `listing` */
+	JOB_RECEIVE, /* receives one pass, and syncs the file system */
+	JOB_DIGEST,  /* syncs the file system, and reports the digests, the sizes and the entries */
+	JOB_COPY,    /* copies all of `source` to `path`, syncs it, and compares the digests */
+	JOB_FORGET,  /* removes `listing` */
+	JOB_REFLINK, /* like JOB_COPY, but shares the blocks of the files */
+	JOB_EXPORT,  /* sends a tar archive */
+	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
+	JOB_FILES,   /* reports the number and a digest of the files and links, without a sync */
+	/* Reports the file system of `path`: `done_bytes` are used, `total_bytes` are free, `files`
+	 * are the used inodes, and `digest` is the number of free ones. */
+	JOB_DISK,
+	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
+	JOB_SIGNAL,
+	JOB_SWAP, /* exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`
+		   */
+	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
+	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
+	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
+	JOB_DESTROY,
+	JOB_STREAM_SEND,    /* sends a snapshot of it, or its difference to the last pass */
+	JOB_STREAM_RECEIVE, /* replaces it with what JOB_STREAM_SEND sends */
+	/* Removes the snapshots of `listing`, except that `name` and `standby` keep the last as a
+	 * base. Without `listing`, it removes the bases of `name`, or else the snapshots of all
+	 * listings. */
+	JOB_STREAM_FORGET,
+};
+extern const char *const job_kind_names[];
+
+struct volume_job {
+	int kind;   /* enum job_kind */
+	char *path; /* the volume's directory, as the engine reports it */
+	/* The directory to copy; for JOB_RECEIVE a similar one, and for JOB_STREAM_RECEIVE its
+	 * subvolume; for JOB_CHECK the pool. */
+	char *source;
+	char *listing; /* name under which the helper keeps the state of the last pass */
+	int64_t rate;  /* of a sender: bytes per second; 0: unlimited */
+	char *name;
+	uint64_t quota; /* bytes; 0: none */
+	int64_t pass;	/* 1 + the passes that have succeeded */
+	int64_t pid, signal;
+	char **skip;   /* JOB_FILES: paths that do not count, each beginning with ./ */
+	int64_t most;  /* JOB_FILES: it ends after this many; 0: no limit */
+	char *standby; /* the machine that gets a standby from these passes, or NULL */
+	bool create;
+	bool blocks;  /* JOB_SEND: the receiver is not older, and compares the sums of blocks */
+	bool final;   /* JOB_SEND: no pass follows */
+	bool basis;   /* JOB_SEND: the receiver has a similar directory */
+	bool local;   /* JOB_SEND: the receiver is on this machine */
+	bool partial; /* JOB_RECEIVE: the pass is the first, and `path` has a partial copy */
+	bool frozen;  /* no pass follows, and the writers wait: the volume is not synced */
+};
+/* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
+ */
+#define STREAM_PASSES_PREFIX ".passes."
+DEFINE_MODEL(volume_job);
+
+#endif

@@ -1,0 +1,172 @@
+/* `ployzctl exec` and `run`: a command in an instance, or in a new container like it. */
+#include "ployzctl/app/containers/containers.h"
+
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+
+struct exec_options {
+	struct attach_command request;
+	bool no_terminal;
+};
+/* The first row is only for `run`. */
+static const struct config_row rows[] = {
+	{ "with-entrypoint", CONFIG_BOOL, offsetof(struct exec_options, request.with_entrypoint),
+	  NULL, NULL, "pass the command to the entry point, as Compose does", 0, 0 },
+	{ "interactive", CONFIG_BOOL, offsetof(struct exec_options, request.input), NULL, NULL,
+	  "pass standard input to the command (-i)", 0, 0 },
+	{ "tty", CONFIG_BOOL, offsetof(struct exec_options, request.terminal), NULL, NULL,
+	  "give the command a terminal (-t); -it sets both", 0, 0 },
+	{ "no-tty", CONFIG_BOOL, offsetof(struct exec_options, no_terminal), NULL, NULL,
+	  "pass standard input without a terminal, as in Compose (-T)", 0, 0 },
+	{ "env", CONFIG_STRV, offsetof(struct exec_options, request.env), NULL, "KEY=VALUE",
+	  "set a variable (-e); may be repeated", 0, 0 },
+	{ "user", CONFIG_STRING, offsetof(struct exec_options, request.user), NULL, "USER",
+	  "run as this user instead of the service's (-u)", 0, 0 },
+	{ "workdir", CONFIG_STRING, offsetof(struct exec_options, request.directory), NULL, "DIR",
+	  "run in this directory (-w)", 0, 0 },
+	CONFIG_END,
+};
+static const struct short_option shorts[] = {
+	{ 'i', "interactive" }, { 't', "tty" },	   { 'e', "env" }, { 'u', "user" },
+	{ 'w', "workdir" },	{ 'T', "no-tty" }, { 0, NULL },
+};
+const struct verb_options options_exec = { rows + 1, sizeof(struct exec_options), shorts };
+const struct verb_options options_run = { rows, sizeof(struct exec_options), shorts };
+
+/* --- standard input */
+
+/* Whether the flag is written with a false value, as in `--interactive=false`. */
+static bool is_turned_off(const struct command *command, const char *key)
+{
+	for (size_t i = 0; i + strv_count(command->words + 1) < (size_t)command->argc; i++) {
+		const char *value = NULL;
+		const struct config_row *row =
+			arguments_option(&options_run, command->argv[i], &value);
+
+		if (row && streq(row->key, key) && boolean_parse(value) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Without input, such a command would exit at once. */
+static bool is_shell_on_terminal(char *const *words)
+{
+	static char *const shells[] = { "sh", "ash", "bash", "dash", "fish", "ksh", "zsh", NULL };
+
+	return !words[1] && strv_contains(shells, basename(words[0])) && isatty(STDOUT_FILENO) &&
+	       tcgetpgrp(STDIN_FILENO) == getpgrp();
+}
+
+static int choose_input(const struct command *command, struct attach_command *request,
+			struct failure *failure)
+{
+	const bool no_terminal = ((const struct exec_options *)command->options)->no_terminal;
+
+	if (no_terminal && request->terminal)
+		return failure_set(failure, FAILURE_INVALID, "specify only one of them",
+				   "cannot use option -T: it conflicts with -t");
+	if (request->input || request->terminal || is_turned_off(command, "interactive"))
+		return 0;
+	request->terminal = !no_terminal && !is_turned_off(command, "tty") &&
+			    is_shell_on_terminal(request->command);
+	request->input = no_terminal || request->terminal;
+	return 0;
+}
+
+/* Reads nothing, because the input may be for a later command of a script. FIONREAD overflows for a
+ * large file. */
+static bool is_input_waiting(void)
+{
+	struct stat st;
+	int bytes = 0;
+
+	if (fstat(STDIN_FILENO, &st) < 0 || S_ISCHR(st.st_mode))
+		return false;
+	if (S_ISREG(st.st_mode))
+		return lseek(STDIN_FILENO, 0, SEEK_CUR) < st.st_size;
+	return ioctl(STDIN_FILENO, FIONREAD, &bytes) == 0 && bytes > 0;
+}
+
+/* Returns whether it has warned. */
+static bool warn_of_input(const struct attach_command *request)
+{
+	if (request->input || !is_input_waiting())
+		return false;
+	terminal_line(stderr,
+		      "warning: standard input has data that `%s` does not get; add -i to pass it "
+		      "on, or </dev/null to omit it",
+		      request->command[0]);
+	return true;
+}
+
+/* --- the verbs */
+
+static int check(char *const *line, const struct attach_command *command, struct failure *failure)
+{
+	_cleanup_free_ char *invalid = strv_find_invalid(line);
+
+	if (invalid)
+		return failure_set(failure, FAILURE_INVALID, "pass such bytes as input, with -i",
+				   "cannot pass argument '%s': it is not UTF-8", invalid);
+	for (char **variable = command->env; variable && *variable; variable++)
+		if (**variable == '=' || !strchr(*variable, '='))
+			return failure_set(failure, FAILURE_INVALID, "write KEY=VALUE",
+					   "cannot set variable '%s': it lacks a name or a value",
+					   *variable);
+	if (command->terminal && command->input && !isatty(STDIN_FILENO))
+		return failure_set(
+			failure, FAILURE_INVALID, "leave out -t",
+			"cannot run `%s` in a terminal: standard input is not a terminal",
+			command->command[0]);
+	return 0;
+}
+
+static int attach(struct ployzctl *ctl, struct replica *replica, struct attach_command *command,
+		  struct failure *failure)
+{
+	const bool spawns = streq(ctl->verb->name, "run");
+	const struct channel_options options = { .input = command->input ? STDIN_FILENO : -1,
+						 .output = STDOUT_FILENO,
+						 .command = true,
+						 .terminal = command->terminal };
+	_cleanup_close_ int stream = -1;
+
+	channel_prepare();
+	if (session_open(ctl))
+		return -ENOTCONN;
+	if (command->with_entrypoint &&
+	    features_require(ctl, FEATURE_CONTINUITY, "run --with-entrypoint"))
+		return -EOPNOTSUPP;
+	if (command->terminal)
+		channel_measure(command);
+	stream = replica_open(ctl, replica, spawns ? SUBJECT_AGENT_SPAWN : SUBJECT_AGENT_EXEC,
+			      &command->target, NULL, failure);
+	return stream < 0 ? stream : channel_run(stream, &options, failure);
+}
+
+int verb_exec(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(replica_clear) struct replica replica = { 0 };
+	struct attach_command request = ((const struct exec_options *)command->options)->request;
+	bool quiet = is_turned_off(command, "interactive");
+	int r = target_parse(command->words[0], TARGET_REPLICA, &replica.target, &failure);
+
+	request.command = command->words + 1;
+	if (r == 0)
+		r = choose_input(command, &request, &failure)
+			    ?: check(command->argv, &request, &failure);
+	if (r == 0) {
+		quiet = quiet || warn_of_input(&request);
+		r = attach(ctl, &replica, &request, &failure);
+	}
+	/* The writer of a pipe may have been slow. */
+	if (r >= 0 && !quiet)
+		warn_of_input(&request);
+	if (failure_is_set(&failure))
+		session_report(&failure);
+	if (r >= 0)
+		return r;
+	return ctl->signalled ? EXIT_INTERRUPTED : EXIT_OWN_FAILURE;
+}

@@ -1,0 +1,53 @@
+/* The archive of an image of this host, and the stream that carries it to a machine. */
+#ifndef PLOYZ_PLOYZCTL_IMAGE_ARCHIVE_H
+#define PLOYZ_PLOYZCTL_IMAGE_ARCHIVE_H
+
+#include "ployzctl/app/containers/containers.h"
+
+/* --- image-pack.c: reads the output of `docker save` without some layers, and compresses it */
+
+struct image_pack;
+/* `file` is borrowed. `layers` are the image's digests, and the first `omit` are left out if the
+ * archive allows that. */
+struct image_pack *image_pack_new(int file, uint64_t size, char *const *layers, size_t omit,
+				  bool compress);
+/* Like read(2). It fails with EAGAIN after a piece of work that has given no output. */
+ssize_t image_pack_read(struct image_pack *pack, void *buffer, size_t size);
+struct image_pack_counts {
+	size_t omitted;			  /* layers */
+	uint64_t read_bytes, total_bytes; /* before compression */
+	uint64_t sent_bytes;
+};
+const struct image_pack_counts *image_pack_counts(const struct image_pack *pack);
+void image_pack_free(struct image_pack *pack);
+DEFINE_CLEANUP(struct image_pack, image_pack_free);
+
+/* --- image-meter.c: a progress bar on a terminal, and otherwise a line every few seconds */
+
+struct image_meter {
+	uint64_t next_usec; /* boot-time clock; 0: not begun */
+	bool drawn;
+};
+/* Without a total, there is no bar. */
+void image_meter_show(struct image_meter *meter, const char *action, uint64_t done_bytes,
+		      uint64_t total_bytes);
+/* Erases the bar. */
+void image_meter_clear(struct image_meter *meter);
+
+/* --- image-save.c: reads an image from this host's docker or podman */
+
+struct image_save {
+	const char *engine, *image;
+	char *arch;
+	char **layers;
+	struct tool tool;
+	int file; /* begins as -1 */
+	uint64_t size;
+};
+/* Sets `arch` and `layers`, and lets the engine write the file in the background. */
+int image_save_start(struct image_save *save, struct failure *failure);
+int image_save_await(struct ployzctl *ctl, struct image_save *save, struct image_meter *meter,
+		     struct failure *failure);
+void image_save_clear(struct image_save *save);
+
+#endif

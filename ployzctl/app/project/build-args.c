@@ -1,0 +1,91 @@
+/* Hashes the arguments of builds. Every operator may read a manifest, and an argument may be a
+ * password, so the hash is slow. */
+#include "ployzctl/app/project/build-args.h"
+
+#include <sodium.h>
+
+/* Changing one of these changes the hashes. */
+#define HASH_PASSES 2
+#define HASH_MEMORY_BYTES ((size_t)32 << 20)
+#define HASH_KEPT_BYTES 4
+
+/* Returns NULL if the build has neither arguments nor a target. */
+static char *describe(const struct node *build)
+{
+	_cleanup_json_ json_t *all = json_object();
+
+	NODE_EACH (arg, node_get(build, "args"))
+		if (node_text(arg))
+			json_object_set_new(all, arg->key, json_utf8(arg->text));
+	if (compose_text(build, "target"))
+		json_object_set_new(all, "=target", json_utf8(compose_text(build, "target")));
+	return json_object_size(all) ? json_sorted(all) : NULL;
+}
+
+/* The tag is the salt, because it stays with the image in a branch, a promotion and a restore. */
+static char *hash_slowly(const char *text, const char *tag)
+{
+	unsigned char hash[crypto_pwhash_BYTES_MIN], salt[crypto_pwhash_SALTBYTES] = { 0 };
+
+	memcpy(salt, tag, strnlen(tag, sizeof(salt)));
+	crypto_prepare();
+	if (crypto_pwhash(hash, sizeof(hash), text, strlen(text), salt, HASH_PASSES,
+			  HASH_MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) < 0)
+		mem_exhausted();
+	return hex_text(hash, HASH_KEPT_BYTES);
+}
+
+/* No namespace or service has an underscore in its name. */
+char *build_args_name(const struct node *build, const char *image)
+{
+	_cleanup_(secret_text_freep) char *text = describe(build);
+	_cleanup_free_ char *repository = NULL, *tag = NULL, *hash = NULL;
+
+	image_split(image, &repository, &tag);
+	*strchrnul(repository, '_') = '\0';
+	if (!text)
+		return xasprintf("%s:%s", repository, tag);
+	hash = hash_slowly(text, tag);
+	return xasprintf("%s_%s:%s", repository, hash, tag);
+}
+
+/* Older clients would take an underscore for the hash of other arguments. */
+char *build_args_suffix(const char *sources, const char *tag)
+{
+	_cleanup_free_ char *hash = sources ? hash_slowly(sources, tag) : NULL;
+
+	return hash ? xasprintf("--%s", hash) : xstrdup("");
+}
+
+bool build_args_match(const struct node *build, const char *sources, const char *image)
+{
+	const char *colon = sources ? strchr(image, ':') : NULL;
+	_cleanup_free_ char *suffix = colon ? build_args_suffix(sources, colon + 1) : NULL;
+	_cleanup_free_ char *name =
+		suffix && strstr(image, suffix) ? build_args_name(build, image) : NULL;
+
+	return streq(name, image);
+}
+
+static bool is_on_this_host(const char *image)
+{
+	static const char *const engines[] = { "docker", "podman" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(engines); i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *id = NULL;
+
+		if (image_find_in(engines[i], image, &id, &failure) == 0 && id)
+			return true;
+	}
+	return false;
+}
+
+/* If other arguments gave the same image, the service has kept the old name, and only the builder
+ * has the new one. */
+bool build_args_changed(const struct node *build, const char *image)
+{
+	_cleanup_free_ char *name = strchr(image, '_') ? build_args_name(build, image) : NULL;
+
+	return name && !streq(name, image) && !is_on_this_host(name);
+}

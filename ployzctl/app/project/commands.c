@@ -1,0 +1,454 @@
+/* `ployzctl plan`, `deploy` and `convert`. */
+#include "lib/bus/scope-images.h"
+#include "lib/model/namespace/approval.h"
+#include "ployzctl/app/project/project.h"
+#include "ployzctl/app/project/watch.h"
+#include "ployzctl/client/deploy/brief.h"
+
+struct project_options {
+	struct compose_options files;
+	int64_t plan_seq;
+	char *approved;
+	bool build, no_build, pull, no_port_check, take_over, no_take_over;
+	char *watch;
+	bool rollback;
+};
+
+#define OPTION(key, type, member, argument, help) \
+	{ key, type, offsetof(struct project_options, member), NULL, argument, help, 0, 0 }
+#define FILE_OPTIONS                                                                          \
+	OPTION("file", CONFIG_STRV, files.files, "FILE",                                      \
+	       "manifest or Compose file (-f), or - for standard input; by default, "         \
+	       "compose.yaml"),                                                               \
+		OPTION("namespace", CONFIG_STRING, files.ns, "NS",                            \
+		       "use this namespace instead of the file's; a branch keeps its hosts"), \
+		OPTION("env-file", CONFIG_STRV, files.env_files, "FILE",                      \
+		       "read the variables of a Compose file from here instead of .env"),     \
+		OPTION("profile", CONFIG_STRV, files.profiles, "NAME",                        \
+		       "include the services of this Compose profile"),                       \
+		OPTION("confine", CONFIG_STRING, files.confine, "DIR",                        \
+		       "read only files below DIR, ignore the environment, and build nothing")
+
+static const struct config_row file_rows[] = { FILE_OPTIONS, CONFIG_END };
+static const struct short_option file_shorts[] = { { 'f', "file" }, { 0, NULL } };
+const struct verb_options options_file = { file_rows, sizeof(struct project_options), file_shorts };
+#define NO_BUILD_OPTION                                 \
+	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
+	       "build nothing, and use the images that `image` names")
+#define NO_TAKE_OVER_OPTION                                     \
+	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL, \
+	       "ignore a Compose project of this name on the machines, and its data")
+static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, NO_TAKE_OVER_OPTION,
+					       CONFIG_END };
+const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
+static const struct config_row deploy_rows[] = {
+	FILE_OPTIONS,
+	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
+	  "build also the images that are published, or whose sources are unchanged", 0, 0 },
+	NO_BUILD_OPTION,
+	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
+	       "stop the Compose project of this name on a machine, and take its data"),
+	NO_TAKE_OVER_OPTION,
+	OPTION("pull", CONFIG_BOOL, pull, NULL,
+	       "ask the registry for the images of all services, or of the named ones"),
+	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
+	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
+	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
+	OPTION_YES(" before removing all services or hiding data"),
+	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
+	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
+	  -1, INT64_MAX },
+	OPTION("watch", CONFIG_STRING, watch, "DURATION",
+	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
+	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
+	       "with --watch, roll such a revision back, without its data"),
+	OPTION_DRY_RUN("show the plan, and build and change nothing"),
+	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_deploy = { deploy_rows, sizeof(struct project_options),
+					     file_shorts };
+
+/* --- plan */
+
+static bool is_unnamed(const struct compose *c)
+{
+	return c->project && !c->options->ns && !node_get(c->project, "name");
+}
+
+/* leased refuses such a deploy, so a plan must not promise it. A read-only key plans for another.
+ */
+static int check_images(struct ployzctl *ctl, const struct plan *plan)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(operator_record_freep) struct operator_record *own = NULL;
+	_cleanup_free_ char *subject = NULL;
+
+	if (!plan->image_owners.count || !ctl->context.operator_)
+		return 0;
+	subject = subject_make(SUBJECT_OPERATOR, ctl->context.operator_, NULL);
+	if (await_entry(ctl, STREAM_INTENT, subject, 0, &operator_record_schema, (void *)&own,
+			&failure) < 0 ||
+	    (own && !operator_only_reads(own) &&
+	     scope_images_check(own, &plan->image_owners, &failure) < 0))
+		return await_report(ctl, &failure);
+	return 0;
+}
+
+/* Plans without building or storing anything. The caller frees *ret. */
+static int plan_project(const struct project *project, bool explain, struct plan **ret)
+{
+	struct ployzctl *ctl = project->ctl;
+	const struct plan_request request = { .manifest = project->manifest,
+					      .digests = project->takeover.digests,
+					      .takeover = project->takeover.found };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	builds_assume(project, explain);
+	if (secrets_prepare(ctl, project->manifest, project->values.supplied, false, &failure) <
+		    0 ||
+	    plan_request(ctl, &request, ret, &failure) < 0)
+		return await_report(ctl, &failure);
+	compare_drop_unchanged(&project->values, &(*ret)->differences);
+	if (is_unnamed(&project->compose))
+		mistakes_check_unnamed(*ret, project->manifest);
+	return check_images(ctl, *ret);
+}
+
+/* Returns the option that rules out a build, or NULL. */
+static const char *build_obstacle(const struct project_options *options)
+{
+	if (options->approved)
+		return "--approved";
+	if (options->no_build)
+		return "--no-build";
+	return options->files.confine ? "--confine" : NULL;
+}
+
+static int read_project(struct project *project, const struct project_options *options)
+{
+	int code = 0;
+
+	project->takeover.is_declined = options->no_take_over;
+	code = project_read(project, &options->files);
+	/* Each service then runs the image that its build would be tagged with. */
+	if (build_obstacle(options))
+		project->compose.builds = NULL;
+	return code;
+}
+
+/* The digest can cover an image only if the plan knows its id. */
+static void note_unpinned(const struct manifest *manifest, const struct plan *plan)
+{
+	_cleanup_(strv_freep) char **images = NULL;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+		const struct service *service = manifest_service(manifest, slot->service);
+
+		if ((slot->action == SLOT_START || slot->action == SLOT_REPLACE) && service &&
+		    !slot->digest && !strchr(service->image, '@'))
+			strv_push_unique(&images, xstrdup(service->image));
+	}
+	for (char **image = images; image && *image; image++)
+		terminal_line(stdout,
+			      "  a machine must still get %s, so the digest covers only that "
+			      "name; to cover its content, write NAME@sha256:...",
+			      *image);
+}
+
+static void print_digest(const struct project *project, const struct plan *plan)
+{
+	if (!plan->changes || plan->n_refusals)
+		return;
+	if (!plan->digest) {
+		terminal_line(stdout,
+			      "no digest, because the deploy builds images; to get one, build "
+			      "and push them first, and add --no-build");
+		return;
+	}
+	terminal_line(stdout, "digest %s", plan->digest);
+	note_unpinned(project->manifest, plan);
+}
+
+static void print_plan(const struct project *project, const struct plan *plan)
+{
+	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
+	struct plan shown = *plan;
+
+	if (brief_is_for_people(project->ctl) && project->compose.project) {
+		differences_as_written(&plan->differences, project->compose.project, &written);
+		shown.differences = written;
+	}
+	takeover_print(project, stdout);
+	tree_print(stdout, &shown, project->compose.manifest);
+	print_digest(project, plan);
+}
+
+int verb_plan(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	const int code =
+		read_project(&project, command->options) ?: plan_project(&project, true, &plan);
+
+	if (code || !plan)
+		return code;
+	free(steal(plan->digest));
+	if (!plan->n_refusals && !node_item(project.compose.builds, 0)) {
+		_cleanup_free_ char *digest = approval_digest(plan);
+
+		plan->digest = versions_bind(&project.values, digest);
+	}
+	if (ctl->options.json)
+		session_json(&plan_schema, plan);
+	else
+		print_plan(&project, plan);
+	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
+	       : plan->changes	? EXIT_NO
+				: EXIT_DONE;
+}
+
+/* --- deploy */
+
+/* leased never sees the values that the deploy stores. So they are checked here, and leased gets
+ * the digest without them. */
+static int check_values(struct project *project, const struct plan *plan, struct deploy_task *task)
+{
+	_cleanup_free_ char *bound = NULL, *names = strv_join(project->values.supplied, ", ");
+
+	project->digest = approval_digest(plan);
+	bound = versions_bind(&project->values, project->digest);
+	if (!streq(bound, task->digest))
+		return session_refuse(
+			FAILURE_STALE,
+			"run `ployzctl plan` again, not with a read-only key, and have the new "
+			"plan "
+			"approved",
+			"cannot execute the approved plan: it differs from the current one, which "
+			"stores new values of these secrets: %s",
+			names);
+	task->digest = project->digest;
+	return 0;
+}
+
+/* Nothing is built or stored for a deploy that would be refused or declined. */
+static int supply(struct project *project, struct deploy_task *task,
+		  const struct project_options *options)
+{
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	const bool dry_run = task->ctl->options.dry_run;
+	int code = 0;
+
+	if (!project->values.n_sets && !node_item(project->compose.builds, 0) && !task->takeover &&
+	    !project->takeover.unsearched)
+		return 0;
+	takeover_print(project, stderr);
+	code = plan_project(project, dry_run, &plan);
+	if (!code && plan && task->digest)
+		code = check_values(project, plan, task);
+	if (code || !plan)
+		return code;
+	if (plan->n_refusals)
+		return deploy_task_refuse(task, plan);
+	code = deploy_task_check_sequence(task, plan);
+	if (code || dry_run)
+		return code;
+	code = takeover_check_search(project, plan) ?: mistakes_confirm(task, plan, false);
+	if (!code && task->takeover && !options->take_over)
+		code = takeover_confirm(project);
+	if (code)
+		return code;
+	return builds_run(project, options->build) ?: versions_store(&project->values);
+}
+
+/* Returns the versions of secrets that the file leaves open. The caller frees the array. */
+static int64_t **open_versions(const struct manifest *manifest, size_t *ret_count)
+{
+	int64_t **versions = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			if (!at->version)
+				*array_add(versions, count) = &at->version;
+	*ret_count = count;
+	return versions;
+}
+
+static int attempt(struct deploy_task *task, struct watch *watch)
+{
+	const int code = watch_prepare(watch, task);
+
+	return code ? code : deploy_task_run(task);
+}
+
+/* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
+ * ones. */
+static int attempt_all(struct project *project, struct deploy_task *task, struct watch *watch,
+		       const struct project_options *options)
+{
+	size_t count;
+	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);
+	int code = supply(project, task, options);
+
+	if (code)
+		return code;
+	task->pull = builds_pulled(project);
+	code = attempt(task, watch);
+	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
+		for (size_t i = 0; i < count; i++)
+			*versions[i] = 0;
+		code = attempt(task, watch);
+	}
+	return code;
+}
+
+static int check_options(const struct project_options *options)
+{
+	const char *digest = options->approved;
+
+	if (digest &&
+	    (strlen(digest) != APPROVAL_LENGTH || digest[strspn(digest, "0123456789abcdef")]))
+		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
+				      "cannot use --approved '%.80s': a digest has %d hex digits",
+				      digest, APPROVAL_LENGTH);
+	if (options->take_over && options->no_take_over)
+		return session_refuse(
+			FAILURE_INVALID, "give only one of them",
+			"cannot use --take-over: the command also has --no-take-over");
+	if (digest && options->pull)
+		return session_refuse(
+			FAILURE_INVALID, "leave out --pull",
+			"cannot use --pull: with --approved, the images are those of the plan");
+	if (options->build && build_obstacle(options))
+		return session_refuse(FAILURE_INVALID, "leave out --build",
+				      "cannot use --build: with %s, nothing is built",
+				      build_obstacle(options));
+	return 0;
+}
+
+static int add_takeover(const struct project *project, const struct project_options *options,
+			struct deploy_task *task)
+{
+	const bool is_first = !project->head || head_is_empty(project->head);
+
+	if (!project->takeover.found && options->take_over && is_first)
+		return session_refuse(FAILURE_NOT_FOUND,
+				      "find its name with `docker compose ls` on the server, and "
+				      "write it as `name` into the Compose file",
+				      "cannot take over Compose project %s: no upgraded machine "
+				      "has its containers or volumes",
+				      project->manifest->ns);
+	if (!project->takeover.found && options->take_over)
+		terminal_line(stderr,
+			      "warning: --take-over has no effect, because namespace %s is already "
+			      "deployed",
+			      project->manifest->ns);
+	if (!project->takeover.found)
+		return 0;
+	if (options->pull || options->build)
+		return session_refuse(
+			FAILURE_INVALID, "use that option in the next deploy",
+			"cannot use %s: a takeover keeps the images of the Compose project",
+			options->pull ? "--pull" : "--build");
+	task->takeover = project->takeover.found;
+	task->digests = &project->takeover.digests;
+	task->hostnames = project->takeover.hostnames;
+	return 0;
+}
+
+int verb_deploy(struct ployzctl *ctl, const struct command *command)
+{
+	const struct project_options *options = command->options;
+	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "deploy" };
+	struct waiting waiting = { 0 };
+	_cleanup_(deploy_task_clear) struct deploy_task task = {
+		.ctl = ctl,
+		.verb = "deploy",
+		.subject = SUBJECT_DEPLOY,
+		.approved = options->plan_seq >= 0,
+		.plan_seq = options->plan_seq,
+		.digest = options->approved,
+		.replan = options->plan_seq >= 0 || options->approved ? NULL : &waiting,
+	};
+	_cleanup_(watch_clear) struct watch watch = { 0 };
+	_cleanup_free_ char *note_hashes = NULL;
+	int code = check_options(options);
+
+	if (!code)
+		code = watch_init(&watch, options->watch, options->rollback);
+	if (!code)
+		code = read_project(&project, options);
+	if (!code)
+		code = add_takeover(&project, options, &task);
+	if (!code && options->watch)
+		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
+	if (!code && options->approved)
+		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
+	if (!code && options->pull)
+		code = features_require(ctl, FEATURE_CONTINUITY, "deploy --pull");
+	if (!code && options->pull)
+		code = builds_choose_pulls(&project, command->words);
+	if (code)
+		return code;
+	task.no_port_check = options->no_port_check;
+	task.manifest = project.manifest;
+	task.source = project.compose.manifest;
+	task.written = project.compose.project;
+	task.supplied = project.values.supplied;
+	task.values = &project.values;
+	task.unnamed = is_unnamed(&project.compose);
+	task.note_hashes = note_hashes = notes_hash(&project);
+	code = attempt_all(&project, &task, &watch, options);
+	if (!code && ctl->options.dry_run)
+		code = check_images(ctl, task.plan);
+	if (task.committed)
+		record_store(&project.values);
+	return watch_run(&watch, &task, code);
+}
+
+/* --- convert */
+
+static void print_caveats(const struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (project->compose.n_secrets)
+		terminal_line(stderr,
+			      "note: the secrets compose-* hold the values of variables and secret "
+			      "files; a deploy of the original file stores them");
+	NODE_EACH (build, project->compose.builds)
+		terminal_line(stderr, "note: image %s of service %s is not built",
+			      compose_text(build, "image"), build->key);
+	if (manifest_recheck(project->manifest, &failure) < 0)
+		terminal_line(stderr, "warning: a cluster %s", failure.message);
+}
+
+int verb_convert(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(project_clear) struct project project = { .ctl = ctl,
+							    .action = "convert",
+							    .offline = true };
+	_cleanup_json_ json_t *json = NULL;
+	_cleanup_free_ char *text = NULL;
+	const struct project_options *options = command->options;
+	int code = project_read(&project, &options->files);
+
+	if (!code && options->files.ns && !project.compose.project)
+		code = manifest_file_adapt(project.manifest, options->files.ns, NULL);
+	if (code)
+		return code;
+	print_caveats(&project);
+	json = codec_encode(&manifest_schema, project.manifest);
+	if (ctl->options.json) {
+		session_json_value(steal(json));
+		return EXIT_DONE;
+	}
+	text = document_yaml(json);
+	terminal_document(stdout, text);
+	return EXIT_DONE;
+}

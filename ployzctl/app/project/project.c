@@ -1,0 +1,479 @@
+/* Reads a manifest or a Compose project, whichever the files are. */
+#include "ployzctl/app/project/project.h"
+
+#include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/branch-env.h"
+#include "ployzctl/client/deploy/branch-variables.h"
+#include "ployzctl/client/deploy/brief.h"
+
+void project_clear(struct project *project)
+{
+	free(project->digest);
+	takeover_clear(&project->takeover);
+	own_clear(&project->own);
+	values_clear(&project->values);
+	reader_clear(&project->reader);
+	strv_free(project->pull);
+	release_free(project->release);
+	head_free(project->head);
+	manifest_free(project->manifest);
+	compose_clear(&project->compose);
+}
+
+/* --- the namespace in the cluster */
+
+static int read_head(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, project->compose.ns, NULL);
+
+	if (project->head_is_read)
+		return project->head_code;
+	project->head_is_read = true;
+	project->head_code = session_open(project->ctl);
+	if (!project->head_code && await_entry(project->ctl, STREAM_INTENT, subject, 0,
+					       &head_schema, &project->head, &failure) < 0)
+		project->head_code = await_report(project->ctl, &failure);
+	return project->head_code;
+}
+
+/* A store that has lost manifests reuses their sequences, so the hash is compared. */
+static int read_release(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hash = NULL;
+
+	if (!project->head || !project->head->release || project->release_is_read)
+		return 0;
+	project->release_is_read = true;
+	if (await_entry(project->ctl, STREAM_MANIFESTS, NULL, (uint64_t)project->head->release,
+			&release_schema, &project->release, &failure) < 0)
+		return await_report(project->ctl, &failure);
+	hash = project->release ? manifest_hash(project->release->manifest) : NULL;
+	if (!streq(hash, project->head->hash))
+		release_free(steal(project->release));
+	return 0;
+}
+
+/* If the cluster does not answer, the command fails anyway; `true` avoids errors that may be wrong.
+ */
+static bool has_volume(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+
+	return read_head(project) || (project->head && head_volume(project->head, name, NULL));
+}
+
+static const struct head *get_head(void *userdata)
+{
+	struct project *project = userdata;
+
+	return read_head(project) ? NULL : project->head;
+}
+
+static const struct manifest *get_committed(void *userdata)
+{
+	struct project *project = userdata;
+
+	if (!read_head(project))
+		project->head_code = read_release(project);
+	return project->release ? project->release->manifest : NULL;
+}
+
+static const struct takeover *get_takeover(void *userdata)
+{
+	struct project *project = userdata;
+
+	if (!read_head(project) &&
+	    !(project->head && (project->head->n_services || project->head->lineage)))
+		project->head_code = takeover_search(project);
+	return project->takeover.found;
+}
+
+static int read_own(struct project *project)
+{
+	const struct head *head = get_head(project);
+	struct own_values *own = &project->own;
+
+	if (own->reader || !head || head_is_empty(head) || !head->lineage)
+		return project->head_code;
+	project->reader.ns = head->ns;
+	*own = (struct own_values){ .reader = &project->reader,
+				    .branched_at = head->lineage->at ?: "" };
+	project->head_code =
+		branch_variables_read(project->ctl, head, &own->readable) ?: own_read(own);
+	return project->head_code;
+}
+
+/* Stands for a value that the key cannot read; own_apply() then keeps the committed setting. */
+static const char *assumed_own(const struct manifest *committed, const char *name)
+{
+	for (size_t i = 0; committed && i < committed->n_services; i++) {
+		const struct setting *setting = settings_get(&committed->services[i].env, name);
+
+		if (setting && str_starts(setting->secret ?: "", SECRET_OF_BRANCH))
+			return "unread";
+	}
+	return NULL;
+}
+
+static const char *get_own(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+	const char *value = NULL;
+
+	if (!name_valid(project->compose.ns) || read_own(project))
+		return NULL;
+	value = own_get(&project->own, NULL, name);
+	return value || !project->own.is_unread ? value : assumed_own(get_committed(project), name);
+}
+
+static bool has_own_secret(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+
+	return !read_own(project) && strv_contains(project->own.secrets, name);
+}
+
+static bool has_refinements(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (manifest->services[i].depends_on_start || manifest->services[i].create_paths ||
+		    (manifest->services[i].may_finish && manifest->services[i].replace_with))
+			return true;
+	return manifest->variables;
+}
+
+/* An older placerd would run a finished job again with each of its dependencies. */
+static void drop_following(const struct project *project, struct service *service)
+{
+	const struct manifest *committed = project->release ? project->release->manifest : NULL;
+	const struct service *before =
+		committed ? manifest_service(committed, service->name) : NULL;
+
+	if (service->may_finish && !(before && before->replace_with))
+		strv_free(steal(service->replace_with));
+}
+
+static void drop_refinements(const struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct manifest *manifest = project->manifest;
+
+	if (!has_refinements(manifest) ||
+	    features_check(project->ctl, FEATURE_PROJECTS, "use all keys of the project",
+			   &failure) == 0 ||
+	    !failure.message)
+		return;
+	terminal_line(stderr,
+		      "warning: %s; until all machines are upgraded, every `depends_on` waits for "
+		      "readiness, a service that may be a job is not replaced with its "
+		      "dependencies, and no host path is created",
+		      failure.message);
+	strv_free(steal(manifest->variables));
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		strv_free(steal(manifest->services[i].depends_on_start));
+		strv_free(steal(manifest->services[i].create_paths));
+		drop_following(project, &manifest->services[i]);
+	}
+}
+
+/* A project that an older version has deployed must stay deployable during an upgrade. A key of
+ * `x-ployz` stays, and the plan refuses it. Returns whether all members read derived keys; placerd
+ * does not know that of a member that is down. */
+static bool adapt_to_members(struct project *project)
+{
+	/* The latest feature is first, because a member that has it also has the earlier ones. */
+	static const struct {
+		enum feature feature;
+		const char *action, *effect;
+	} rows[] = {
+		{ FEATURE_CONTINUITY, "apply all of `depends_on`, `expose` and `healthcheck`",
+		  "a dependent that would pause keeps running when its dependency gets a new "
+		  "address, exposed ports are not tested, and a hung replica is not restarted" },
+		{ FEATURE_EDGE, "apply all labels for Traefik",
+		  "`sticky` and `compress` have no effect" },
+		{ FEATURE_HEALTH, "apply all health settings",
+		  "a ready replica is probed every five intervals and is unready after two "
+		  "failures, and a new one that keeps exiting gets its full time to start" },
+	};
+	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+
+	manifest_features(project->manifest, &needs);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (!pairs_get(&needs, feature_name(rows[i].feature)) &&
+		    !(rows[i].feature >= FEATURE_DERIVED && strv_count(project->manifest->derived)))
+			continue;
+		/* The plan repeats the check, and reports any other failure. */
+		if (features_check(project->ctl, rows[i].feature, rows[i].action, &failure) == 0 ||
+		    failure.code != FAILURE_REFUSED)
+			return rows[i].feature >= FEATURE_DERIVED;
+		if (derived_drop(project->manifest, rows[i].feature))
+			terminal_line(stderr,
+				      "warning: %s; until you deploy again after the upgrade, %s",
+				      failure.message, rows[i].effect);
+	}
+	drop_refinements(project);
+	return false;
+}
+
+static int print_shared(const struct project *project, const char *source)
+{
+	_cleanup_(project_clear) struct project other = {
+		.ctl = project->ctl,
+		.compose.ns = source,
+		.reader = { .ctl = project->ctl, .ns = source, .branch = project->head->ns }
+	};
+
+	other.values = (struct values){ .manifest = (struct manifest *)get_committed(&other),
+					.reader = &other.reader };
+	if (other.values.manifest)
+		compare_print_shared(&project->own, &project->values, source, &other.values);
+	return other.head_code;
+}
+
+static int adapt_to_branch(struct project *project, const struct lineage *lineage)
+{
+	struct manifest *manifest = project->manifest;
+	int code = 0;
+
+	own_warn_unused(&project->own, &project->values);
+	for (char **name = project->own.secrets; name && *name; name++)
+		if (values_are_used(manifest, *name))
+			terminal_line(stderr,
+				      "secret %s/%s is the branch's own, and is used instead of "
+				      "the files",
+				      project->head->ns, *name);
+	pairs_free(&manifest->branch_env);
+	branch_env_inherit(&manifest->branch_env, &project->own.readable);
+	code = manifest_file_adapt(manifest, project->head->ns, lineage);
+	if (!code)
+		code = own_apply(&project->own, &project->values);
+	return code ?: print_shared(project, lineage->source);
+}
+
+static int choose_values(struct project *project)
+{
+	struct compose *c = &project->compose;
+	const bool is_lost = project->head && project->head->release && !project->release;
+	int code = 0;
+
+	project->reader.ns = c->ns;
+	project->values.committed = project->release ? project->release->manifest : NULL;
+	project->values.uses = steal(c->uses);
+	for (size_t i = 0; i < c->n_secrets; i++)
+		values_make(&project->values, c->secrets[i].name, c->secrets[i].value,
+			    c->secrets[i].size);
+	code = project->own.reader && project->head
+		       ? adapt_to_branch(project, project->head->lineage)
+		       : manifest_file_adapt(project->manifest, c->ns, NULL);
+	if (!code && !project->own.reader && project->head && project->head->lineage)
+		code = own_check_removed(&project->reader, project->head->lineage);
+	if (code)
+		return code;
+	return versions_choose(&project->values, &project->reader,
+			       (is_lost ? VERSIONS_LOST : 0U) |
+				       (project->own.reader ? VERSIONS_BRANCH : 0U));
+}
+
+static int open_namespace(struct project *project)
+{
+	const struct compose *c = &project->compose;
+	int code = c->ns ? read_own(project) : session_open(project->ctl);
+
+	project->values =
+		(struct values){ .manifest = project->manifest, .reader = &project->reader };
+	if (!code && (c->n_secrets || node_item(c->builds, 0) || project->own.reader))
+		code = read_release(project);
+	if (code || !c->ns)
+		return code;
+	if (c->project && !adapt_to_members(project))
+		derived_apply(project->manifest, NULL);
+	return takeover_prepare(project) ?: choose_values(project);
+}
+
+/* --- the files */
+
+/* A manifest that lacks its namespace must not be deployed under the name of its directory. */
+static bool is_compose(const char *name, const struct node *root)
+{
+	static char *const own[] = { "env",	  "files",  "publish",	  "routes",
+				     "ready",	  "mounts", "replicas",	  "resources",
+				     "placement", "place",  "pre_deploy", NULL };
+	const struct node *services = node_get(root, "services");
+
+	if (node_get(root, "namespace"))
+		return false;
+	if (strstr(basename(name), "compose") || node_get(root, "include"))
+		return true;
+	NODE_EACH (member, root)
+		if (member->key &&
+		    str_nearest(member->key, (const char *const[]){ "namespace", NULL }))
+			return false;
+	NODE_EACH (service, services)
+		NODE_EACH (member, service)
+			if (strv_contains(own, member->key) ||
+			    (streq(member->key, "ports") && member->type == NODE_MAP))
+				return false;
+	return node_item(services, 0) || node_get(root, "name");
+}
+
+static void warn_of_variables(struct compose *c)
+{
+	NODE_EACH (service, node_get(c->manifest, "services"))
+		NODE_EACH (value, node_get(service, "env")) {
+			const char *text = value->text;
+
+			if (strstr(text, "${") ||
+			    (*text == '$' && text[1] &&
+			     !text[1 + strspn(text + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_")]))
+				compose_warn(
+					c, value,
+					"%s is passed as it is written, because a manifest has no "
+					"variables; for a password, write {secret: NAME}",
+					text);
+		}
+}
+
+/* The errors about a file of another kind could show a secret that it contains. */
+static int check_confined(const struct compose *c, const char *file)
+{
+	static char *const endings[] = { ".yaml", ".yml", ".json", NULL };
+
+	if (!c->options->confine || streq(file, "-"))
+		return 0;
+	if (!compose_may_read(c, compose_path(c, c->cwd, file)))
+		return session_refuse(FAILURE_INVALID, "move it there",
+				      "cannot read manifest %s: it " COMPOSE_CONFINED, file);
+	if (!strv_contains(endings, strrchr(file, '.') ?: ""))
+		return session_refuse(FAILURE_INVALID, "name a manifest or a Compose file",
+				      "cannot read manifest %s: its name does not end in .yaml, "
+				      ".yml or .json",
+				      file);
+	return 0;
+}
+
+/* Reads the first file. Sets compose.manifest if it is a manifest. */
+static int read_first(struct compose *c, const char *file)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const bool standard = streq(file, "-");
+	const char *name = standard ? "stdin" : file;
+	const char *path = c->options->confine ? compose_path(c, c->cwd, file) : file;
+	_cleanup_free_ char *text = NULL;
+	struct node *root = NULL;
+	size_t size = 0;
+	const int r = standard ? fd_read(STDIN_FILENO, COMPOSE_FILE_MAX, &text, &size)
+			       : compose_file_read(c, path, COMPOSE_FILE_MAX, &text, &size);
+
+	if (r == -EFBIG)
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "shorten it, or split a Compose file with `include`",
+				      "cannot read %s: larger than the limit of %d bytes for a "
+				      "manifest, and of 1 MiB for a Compose file",
+				      name, MANIFEST_MAX_BYTES);
+	if (r < 0)
+		return session_refuse(FAILURE_INVALID,
+				      "check the path, or use `-f -` to read standard input",
+				      "cannot read manifest %s: %s", name, strerror(-r));
+	if (document_read(c->document, name, text, size, &root, &failure) < 0) {
+		map_put(&c->errors, failure.message, c);
+		return 0;
+	}
+	if (is_compose(name, root)) {
+		if (standard && c->options->confine)
+			return session_refuse(
+				FAILURE_INVALID,
+				"begin a manifest with `namespace: NAME`, or name a Compose file",
+				"cannot use the text as a Compose file: it could show the values "
+				"of the directory's variables");
+		load_provide(c, file, root);
+		return 0;
+	}
+	if (size > (size_t)MANIFEST_MAX_BYTES)
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "reduce the size of its `files` and `env` entries",
+				      "cannot read manifest %s: larger than the limit of %d bytes",
+				      name, MANIFEST_MAX_BYTES);
+	if (c->options->files[1] || c->options->env_files || c->options->profiles)
+		return session_refuse(FAILURE_INVALID,
+				      "give -f once, and neither --env-file nor --profile",
+				      "cannot use the options of Compose: %s is a manifest", name);
+	c->manifest = root;
+	c->ns = c->options->ns;
+	c->directory = compose_path(c, compose_path(c, c->cwd, file), "..");
+	warn_of_variables(c);
+	return 0;
+}
+
+static void print_lines(const struct map *messages)
+{
+	_cleanup_(strv_freep) char **lines = compose_lines(messages);
+
+	for (char **line = lines; *line; line++)
+		terminal_line(stderr, "%s", *line);
+}
+
+static int refuse_files(const struct project *project)
+{
+	const struct compose *c = &project->compose;
+	const char *file = c->options->files ? c->options->files[0] : NULL;
+
+	if (!c->errors.count)
+		return session_refuse(
+			FAILURE_INVALID,
+			c->options->confine
+				? "name a file below the permitted directory, or pass the "
+				  "manifest's text"
+				: "specify one with -f FILE",
+			"cannot %s: no manifest was given, and there is no compose.yaml here",
+			project->action);
+	print_lines(&c->warnings);
+	print_lines(&c->errors);
+	if (!file || c->name || (!c->manifest && strstr(file, "compose")))
+		return session_refuse(FAILURE_INVALID,
+				      "correct the errors above (see docs/compose.md)",
+				      "cannot use the Compose project: it has errors, so nothing "
+				      "was built or deployed");
+	return session_refuse(FAILURE_INVALID, "correct the errors above (see ployz-manifest(5))",
+			      "cannot use manifest %s: it is invalid, so no request was sent",
+			      streq(file, "-") ? "stdin" : file);
+}
+
+int project_read(struct project *project, const struct compose_options *options)
+{
+	char *no_variables[] = { NULL };
+	struct compose *c = &project->compose;
+	int code = options->ns ? namespace_argument(options->ns) : 0;
+
+	compose_init(c, options);
+	c->has_volume = project->offline ? NULL : has_volume;
+	c->get_head = project->offline ? NULL : get_head;
+	c->get_committed = project->offline ? NULL : get_committed;
+	c->get_takeover = project->offline ? NULL : get_takeover;
+	c->get_own = project->offline ? NULL : get_own;
+	c->has_own_secret = project->offline ? NULL : has_own_secret;
+	project->reader.ctl = project->ctl;
+	c->userdata = project;
+	if (!code && options->files)
+		code = check_confined(c, options->files[0]) ?: read_first(c, options->files[0]);
+	if (code)
+		return code;
+	if (!c->manifest && !c->errors.count)
+		load_project(c, options->confine ? no_variables : environ);
+	if (c->project)
+		translate_project(c);
+	project->manifest = translate_finish(c);
+	if (!project->manifest)
+		return refuse_files(project);
+	if (c->ns && c->remarks.count && !project->offline && brief_is_wanted(project->ctl))
+		read_head(project);
+	if (project->head_code)
+		return project->head_code;
+	notes_print(project);
+	if (!c->ns && c->n_secrets)
+		c->ns = compose_print(c, "%s", project->manifest->ns);
+	return project->offline ? 0 : open_namespace(project);
+}

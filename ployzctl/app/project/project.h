@@ -1,0 +1,150 @@
+/* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
+ * project needs before it is deployed: its secrets and its images. watch.h has `deploy --watch`.
+ *
+ * It may use syntax/, ployzctl/, access/, values/, diagnosis/, deploy/, data/, daily/, compose/
+ * and lib/.
+ */
+#ifndef PLOYZ_PLOYZCTL_PROJECT_H
+#define PLOYZ_PLOYZCTL_PROJECT_H
+
+#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/compose/compose.h"
+
+/* What a first deploy knows of the Compose project that a machine runs under its name. */
+struct project_takeover {
+	bool is_declined, is_searched;
+	char **unsearched;		 /* the machines that have not answered */
+	struct takeover *found;		 /* NULL: there is nothing to take over */
+	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
+};
+
+/* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
+ * code after printing an error. */
+struct project {
+	struct ployzctl *ctl;
+	const char *action; /* completes "cannot" */
+	bool offline;
+	struct compose compose;
+	struct manifest *manifest;
+
+	bool head_is_read, release_is_read;
+	int head_code;
+	struct head *head;	 /* NULL: the namespace has none */
+	struct release *release; /* the committed one, or NULL */
+	struct project_takeover takeover;
+	struct secret_reader reader;
+	struct values values;
+	struct own_values own; /* its reader is NULL unless the namespace is a branch */
+	char *digest;	       /* of the approved plan, without the new values */
+	char **pull;	       /* the services that --pull selects */
+};
+
+/* --- project.c */
+
+/* Reads the files, and prints their errors or their notes. Unless `offline` is set, it opens the
+ * session, and chooses the versions of the secrets. The caller clears the project in every case. */
+int project_read(struct project *project, const struct compose_options *options);
+void project_clear(struct project *project);
+
+/* --- notes.c */
+
+/* Prints the notes and warnings about the files. */
+void notes_print(const struct project *project);
+/* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
+char *notes_hash(const struct project *project);
+
+/* --- takeover.c */
+
+/* Asks the machines for the project, once. The namespace has no services. */
+int takeover_search(struct project *project);
+/* Chooses the sources of the manifest's volumes, and gives the services their running images. */
+int takeover_prepare(struct project *project);
+/* Refuses new volumes if a machine takes part in the plan, but has failed in the search. */
+int takeover_check_search(const struct project *project, const struct plan *plan);
+void takeover_print(const struct project *project, FILE *to);
+/* Shows what the deploy takes, and asks. */
+int takeover_confirm(const struct project *project);
+void takeover_clear(struct project_takeover *takeover);
+
+/* --- builder.c */
+
+#define BUILDER_MODES 2 /* with BuildKit, and without */
+/* The operator's docker or podman. */
+struct builder {
+	const char *engine;
+	char **environment;
+	struct builder_mode {
+		const char *setting; /* the variable that selects it, or NULL */
+		char *help;	     /* the text that lists its options */
+	} modes[BUILDER_MODES];	     /* the preferred one first */
+	size_t n_modes;
+	bool lacks_buildkit; /* it is Docker without BuildKit */
+	bool lacks_bridge;   /* it is Docker without its default network, as in `ployzctl dev` */
+};
+int builder_open(struct builder *builder, const struct ployzctl *ctl);
+void builder_clear(struct builder *builder);
+/* Runs a command without output. */
+bool builder_succeeds(const struct builder *builder, const char *const *argv);
+/* Returns the first mode that has the options of a build, other than its caches. Without one, it
+ * prints an error and returns NULL. */
+const struct builder_mode *builder_choose(const struct builder *builder, const struct node *build);
+bool builder_has(const struct builder_mode *mode, const char *option);
+/* Returns the next step after a failed build. */
+const char *builder_hint(const struct builder *builder);
+
+/* --- ignored.c (pure) */
+
+/* Whether these lines of a .dockerignore certainly exclude the relative path, and all below it. */
+bool ignored_for_certain(char *const *lines, const char *path);
+
+/* --- dockerfile.c (pure) */
+
+struct dockerfile {
+	char **paths;	/* what it may read of its context, as relative paths; "" is all of it */
+	char **images;	/* the words that may name an image */
+	bool downloads; /* it adds a file from a URL */
+};
+void dockerfile_read(const char *text, struct dockerfile *ret);
+bool dockerfile_may_use(const struct dockerfile *dockerfile, const char *image);
+void dockerfile_clear(struct dockerfile *dockerfile);
+
+/* --- build-context.c */
+
+struct build_contexts {
+	const struct compose *compose;
+	struct pairs stand_ins; /* directory → temporary one that lacks its key files */
+	char *directory;	/* that has them, or NULL */
+};
+/* Looks for key files in a context of the build, warns of them, and makes a stand-in if needed. */
+int build_contexts_add(struct build_contexts *contexts, const struct node *build,
+		       const char *context);
+/* Returns what the builder gets for the context (borrowed). */
+const char *build_contexts_get(const struct build_contexts *contexts, const char *context);
+void build_contexts_clear(struct build_contexts *contexts);
+/* Returns a hash of the files that a build reads, which is the same in every checkout. Returns NULL
+ * if it has other sources too, or if one cannot be read. The caller frees the result. */
+char *build_context_hash(const struct compose *c, const struct node *build);
+
+/* --- builds.c */
+
+/* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
+void builds_assume(const struct project *project, bool explain);
+/* Builds the images, sends them to the session's machine, and names them in the manifest. Without
+ * `always`, an image that is published is not built, and a database with unchanged sources keeps
+ * its image. */
+int builds_run(const struct project *project, bool always);
+/* Applies --pull to the named services, or to all that have a registry. A build then pulls its base
+ * images. Returns 0, or an exit code after printing an error. */
+int builds_choose_pulls(struct project *project, char *const *names);
+/* Returns those of them (borrowed) that do not run an image which a deploy has built, or NULL. */
+char **builds_pulled(struct project *project);
+
+/* --- commands.c */
+
+extern const struct verb_options options_file, options_plan;
+int verb_plan(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_deploy;
+int verb_deploy(struct ployzctl *ctl, const struct command *command);
+int verb_convert(struct ployzctl *ctl, const struct command *command);
+
+#endif

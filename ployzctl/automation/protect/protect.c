@@ -1,0 +1,279 @@
+/* `ployzctl protect`: shows the costs, adds the schedules, and runs them once. */
+#include "ployzctl/automation/protect/protect.h"
+
+#include "lib/model/recovery/offsite.h"
+
+#define EVERY_USEC (15 * 60000000ULL)
+#define EVERY_MIN_USEC 60000000ULL
+#define RUN_LIMIT_USEC (6 * 3600000000ULL)
+/* meshd reports an outage after 2.5 s, so every witness has missed the machine for this long. */
+#define OUTAGE_USEC 5000000ULL
+#define HEAL_COMMAND "heal --unreachable-for 5s"
+
+struct protect_options {
+	bool off;
+	uint64_t every;
+	char *offsite, *env_file, *ssh_key, *recovery_file;
+	char *webhook, *format;
+};
+#define OPTION(key, type, member, argument, note) \
+	{ key, type, offsetof(struct protect_options, member), NULL, argument, note, 0, 0 }
+static const struct config_row rows[] = {
+	OPTION_DRY_RUN("only list what is protected and what is not"),
+	OPTION("off", CONFIG_BOOL, off, NULL,
+	       "remove the two schedules, and delete their standbys"),
+	OPTION_YES(""),
+	OPTION("every", CONFIG_DURATION, every, "DURATION",
+	       "interval of the standbys' refresh; at first, 15m"),
+	OPTION("offsite", CONFIG_STRING, offsite, "REPOSITORY",
+	       "also back up the cluster there, now and every night"),
+	OPTION("env-file", CONFIG_STRING, env_file, "FILE", "with --offsite: as for `offsite set`"),
+	OPTION("ssh-key", CONFIG_STRING, ssh_key, "FILE", "with --offsite: as for `offsite set`"),
+	OPTION("recovery-file", CONFIG_STRING, recovery_file, "FILE",
+	       "with --offsite: as for `offsite set`"),
+	OPTION("webhook", CONFIG_STRING, webhook, "URL",
+	       "also post problems there; - reads it from standard input"),
+	OPTION("format", CONFIG_STRING, format, "FORMAT", "with --webhook: json, slack or ntfy"),
+	CONFIG_END,
+};
+const struct verb_options options_protect = { rows, sizeof(struct protect_options), NULL };
+
+static int check_options(const struct protect_options *options)
+{
+	const char *error = NULL;
+
+	if (options->off && (options->every || options->offsite || options->webhook))
+		error = "--off cannot be combined with --every, --offsite or --webhook";
+	else if (!options->offsite &&
+		 (options->env_file || options->ssh_key || options->recovery_file))
+		error = "--env-file, --ssh-key and --recovery-file need --offsite";
+	else if (options->format && !options->webhook)
+		error = "--format needs --webhook";
+	else if (options->every % EVERY_MIN_USEC || options->every > 7 * 24 * 60 * EVERY_MIN_USEC)
+		error = "--every needs whole minutes, and at most 7d";
+	if (!error)
+		return 0;
+	return session_refuse(FAILURE_INVALID, "run `ployzctl protect --help`",
+			      "cannot protect the cluster: %s", error);
+}
+
+/* --- the schedules */
+
+static void print_costs(const struct protect_state *state, uint64_t every_usec)
+{
+	_cleanup_free_ char *every = duration_human(every_usec);
+
+	terminal_line(stderr,
+		      "schedule %s will copy each volume to a second machine every %s, also those "
+		      "of later namespaces:",
+		      PROTECT_STANDBY, every);
+	terminal_line(stderr, "  each standby takes the disk space of its volume");
+	terminal_line(
+		stderr,
+		"  each refresh pauses the volume's services while the last changes are copied");
+	terminal_line(stderr,
+		      "  after a boot, a service with a standby waits until the store answers");
+	for (size_t i = 0; i < state->sites.count; i++) {
+		const struct standby_site *site = &state->sites.items[i];
+		_cleanup_free_ char *size = size_human((uint64_t)site->bytes);
+		_cleanup_free_ char *pause = duration_human(site->pause_usec);
+
+		if (site->machine && site->bytes)
+			terminal_line(stderr,
+				      "  %s/%s, with any other volumes of its services: up to %s, "
+				      "probably on machine %s, pauses of about %s",
+				      site->ns, site->volume, size, site->machine, pause);
+	}
+}
+
+static int add_schedule(struct ployzctl *ctl, const char *name, const char *command,
+			uint64_t every_usec, uint64_t outage_usec)
+{
+	_cleanup_(schedule_record_freep) struct schedule_record *wanted =
+		codec_new(&schedule_record_schema);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
+
+	wanted->name = xstrdup(name);
+	wanted->times = codec_copy(&times_schema, &(struct times){ .every = every_usec });
+	wanted->timeout = RUN_LIMIT_USEC;
+	wanted->on_outage = outage_usec;
+	wanted->command = strv_split(command, " ");
+	code = schedulable_resolve(ctl, wanted, &(struct schedulable_names){ .targets = NULL });
+	if (!code &&
+	    await_answer(ctl, SUBJECT_SCHEDULE_ADD, wanted, CHANGE_USEC, NULL, &failure) < 0)
+		return await_report(ctl, &failure);
+	return code;
+}
+
+static bool sets_refresh(const struct protect_state *state, uint64_t every_usec)
+{
+	const struct schedule_record *standby = timetable_schedule(state->standby);
+
+	return !standby || (every_usec && standby->times->every != every_usec);
+}
+
+static int confirm(const struct protect_state *state, uint64_t every_usec)
+{
+	const bool refreshes = sets_refresh(state, every_usec);
+	int code = 0;
+
+	if (refreshes && state->standby && !streq(state->standby->name, PROTECT_STANDBY))
+		return session_refuse(FAILURE_REFUSED, "leave out --every, or remove that schedule",
+				      "cannot set the interval: schedule %s refreshes the standbys",
+				      state->standby->name);
+	if (state->heal && !refreshes)
+		return 0;
+	if (!state->heal)
+		terminal_line(stderr, "schedule " PROTECT_HEAL
+				      " will replace the replicas of a machine that is silent for "
+				      "8 s, also in a reboot; it moves no data");
+	if (refreshes)
+		print_costs(state, every_usec ?: EVERY_USEC);
+	if (session_confirm(state->status.ctl->options.yes, "Protect the cluster?",
+			    "protect the cluster", &code))
+		return 0;
+	return code ?: EXIT_NO;
+}
+
+static int add_schedules(const struct protect_state *state, uint64_t every_usec)
+{
+	struct ployzctl *ctl = state->status.ctl;
+	int code = 0;
+
+	if (!state->heal)
+		code = add_schedule(ctl, PROTECT_HEAL, HEAL_COMMAND, EVERY_USEC, OUTAGE_USEC);
+	if (code || !sets_refresh(state, every_usec))
+		return code;
+	if (state->standby)
+		code = protect_remove_schedule(ctl, PROTECT_STANDBY);
+	if (code)
+		return code;
+	return add_schedule(ctl, PROTECT_STANDBY, "volume standby --all", every_usec ?: EVERY_USEC,
+			    0);
+}
+
+/* --- the backup and the alert, through their own verbs */
+
+static void push_option(char ***line, const char *key, const char *value)
+{
+	if (value)
+		strv_push(line, xasprintf("--%s=%s", key, value));
+}
+
+static int run_line(struct ployzctl *ctl, char **line)
+{
+	const int count = (int)strv_count(line);
+	int used = 0, code = 0;
+	struct ployzctl parser = { .verb = verb_match(count, line, &used) };
+	_cleanup_(arguments_clear) struct command command = { .argc = count - used + 1,
+							      .argv = line + used - 1 };
+
+	config_init(global_rows, &parser.options);
+	code = arguments_take(&parser, &command);
+	config_clear(global_rows, &parser.options);
+	return code ?: parser.verb->run(ctl, &command);
+}
+
+static int set_offsite(struct ployzctl *ctl, const struct protect_options *options)
+{
+	_cleanup_(strv_freep) char **line = strv_split("offsite set", " ");
+
+	push_option(&line, "env-file", options->env_file);
+	push_option(&line, "ssh-key", options->ssh_key);
+	push_option(&line, "recovery-file", options->recovery_file);
+	strv_push(&line, xstrdup("--"));
+	strv_push(&line, xstrdup(options->offsite));
+	return run_line(ctl, line);
+}
+
+static int add_alert(struct ployzctl *ctl, const struct protect_options *options)
+{
+	_cleanup_(strv_freep) char **line = strv_split("alert add protect", " ");
+
+	push_option(&line, "webhook", options->webhook);
+	push_option(&line, "format", options->format);
+	return run_line(ctl, line);
+}
+
+/* --- the verb */
+
+/* The steps that a wrong option can fail come first. */
+static int set_up(const struct protect_state *state, const struct protect_options *options)
+{
+	int code = confirm(state, options->every);
+
+	if (!code && options->webhook)
+		code = add_alert(state->status.ctl, options);
+	if (!code && options->offsite)
+		code = set_offsite(state->status.ctl, options);
+	return code ?: add_schedules(state, options->every);
+}
+
+static bool needs_refresh(const struct protect_state *state)
+{
+	const struct schedule_run *last = schedule_last_run(timetable_state(state->standby));
+
+	if (state->standby &&
+	    (timetable_is_paused(state->standby) || (last && last->outcome == RUN_RUNNING)))
+		return false;
+	for (size_t i = 0; i < state->sites.count; i++)
+		if (state->sites.items[i].machine &&
+		    !(state->standby && state->sites.items[i].taken))
+			return true;
+	return false;
+}
+
+/* Runs a schedule whatever `code` is, which is the exit code so far. */
+static int run_once(struct ployzctl *ctl, const char *name, int code)
+{
+	const int result = ctl->ended ? 0 : schedule_run_now(ctl, (char *)name, true);
+
+	return code ?: result;
+}
+
+/* The first `heal` makes the second copies of the images. */
+static int complete(const struct protect_state *before, const struct protect_options *options)
+{
+	struct ployzctl *ctl = before->status.ctl;
+	int code = 0;
+
+	if (!before->heal)
+		code = run_once(ctl, PROTECT_HEAL, code);
+	if (needs_refresh(before))
+		code = run_once(ctl, before->standby ? before->standby->name : PROTECT_STANDBY,
+				code);
+	if (options->offsite)
+		code = run_once(ctl, OFFSITE_SCHEDULE, code);
+	return code;
+}
+
+static int print_list(struct ployzctl *ctl)
+{
+	_cleanup_(protect_state_clear) struct protect_state state = { .heal = NULL };
+	const int code = protect_state_read(ctl, &state);
+
+	if (!code)
+		protect_list_print(&state);
+	return code;
+}
+
+int verb_protect(struct ployzctl *ctl, const struct command *command)
+{
+	const struct protect_options *options = command->options;
+	_cleanup_(protect_state_clear) struct protect_state before = { .heal = NULL };
+	int code = check_options(options) ?: session_open(ctl), list_code = 0;
+
+	if (!code && ctl->options.dry_run && !options->off)
+		return print_list(ctl);
+	if (!code)
+		code = protect_state_read(ctl, &before);
+	if (!code)
+		code = options->off ? protect_off(&before) : set_up(&before, options);
+	if (code || ctl->options.dry_run)
+		return code;
+	if (!options->off)
+		code = complete(&before, options);
+	list_code = ctl->ended ? ctl->exit_code : print_list(ctl);
+	return code ?: list_code;
+}

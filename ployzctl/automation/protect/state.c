@@ -1,0 +1,70 @@
+/* Reads what protects the cluster now, and where each volume would get its standby. */
+#include "ployzctl/automation/protect/protect.h"
+
+/* Prefers a schedule that runs, and then one that reacts to an outage. */
+static int rank_of(const struct timetable_row *row)
+{
+	const struct schedule_record *schedule = timetable_schedule(row);
+
+	if (!schedule || !streq(schedule->command[0], "heal") ||
+	    strv_contains(schedule->command, "--dry-run"))
+		return 0;
+	if (timetable_is_paused(row))
+		return 1;
+	return schedule->on_outage ? 3 : 2;
+}
+
+static int read_namespace(struct protect_state *state, const struct head *head)
+{
+	struct ployzctl *ctl = state->status.ctl;
+	_cleanup_(inventory_clear) struct inventory inventory = { .snapshot =
+									  state->status.snapshot };
+	const int code = lookup_copies(ctl, head->ns, NULL, INVENTORY_STATES, &inventory);
+
+	if (code)
+		return code;
+	for (size_t i = 0; i < inventory.n_items; i++)
+		if (inventory.items[i].state == ITEM_IMAGE)
+			strv_push_unique(&state->image_data,
+					 xasprintf("%s/%s", head->ns, inventory.items[i].volume));
+	return head->n_volumes ? standbys_survey(ctl, &state->status.timetable, &inventory, head,
+						 &state->sites)
+			       : 0;
+}
+
+int protect_state_read(struct ployzctl *ctl, struct protect_state *ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct status *status = &ret->status;
+	const char *error = NULL;
+	int code = 0;
+
+	*status = (struct status){ .ctl = ctl, .doctor = true, .skips_firewalls = true };
+	if (status_gather(status, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (status->snapshot->mirror)
+		error = "the store does not answer";
+	else
+		error = status->timetable_error ?: status->offsite_error;
+	if (error)
+		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
+				      "cannot read what protects the cluster: %s", error);
+	for (struct map_item *i = NULL; (i = map_next(&status->timetable.rows, i));)
+		if (rank_of(i->value) > rank_of(ret->heal))
+			ret->heal = i->value;
+	ret->standby = coverage_schedule(&status->timetable, NULL, NULL);
+	for (size_t i = 0; !code && i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+
+		if (!head_is_empty(head) && !head->lineage)
+			code = read_namespace(ret, head);
+	}
+	return code;
+}
+
+void protect_state_clear(struct protect_state *state)
+{
+	status_clear(&state->status);
+	standby_sites_clear(&state->sites);
+	strv_free(state->image_data);
+}

@@ -1,0 +1,81 @@
+/* Runs tar or an engine's client at the other end of a pipe. The program prints its own errors. */
+#include <fcntl.h>
+#include <signal.h>
+#include <poll.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+
+#include "lib/base/program.h"
+#include "ployzctl/app/containers/containers.h"
+
+/* A descriptor of -1 is inherited. Returns 0 or an errno. */
+static int spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)
+{
+	const struct program_options options = {
+		.argv = (char *const *)argv,
+		.search = true,
+		.environment = environment,
+		.fds = fds,
+		.reset = PROGRAM_RESET_SIGPIPE,
+	};
+
+	return -program_start(&options, ret);
+}
+
+/* For a tool that prints nothing. If this wait fails, the caller waits without the status line. */
+static void wait_with_status(pid_t pid)
+{
+	_cleanup_close_ int process = (int)syscall(SYS_pidfd_open, pid, 0);
+
+	while (process >= 0 && terminal_poll(&(struct pollfd){ process, POLLIN, 0 }, 1, -1) == 0)
+		continue;
+}
+
+int tool_run(const char *const *argv, char *const *environment, const int fds[3])
+{
+	pid_t pid = 0;
+	int status = -spawn(argv, environment, fds, &pid);
+
+	if (status == 0 && fds[STDERR_FILENO] > STDERR_FILENO)
+		wait_with_status(pid);
+	return status == 0 && waitpid(pid, &status, 0) < 0 ? -errno : status;
+}
+
+int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure)
+{
+	int ends[2] = { -1, -1 }, fds[3] = { -1, -1, -1 };
+	pid_t pid = 0;
+	int error = pipe2(ends, O_CLOEXEC) < 0 ? errno : 0;
+
+	fds[piped] = ends[piped];
+	error = error ?: spawn(argv, environ, fds, &pid);
+	closep(&ends[piped]);
+	if (error) {
+		closep(&ends[!piped]);
+		return failure_set(failure, FAILURE_FAILED,
+				   error == ENOENT ? "install it" : NEXT_REPEAT,
+				   "cannot run %s: %s", argv[0], strerror(error));
+	}
+	*tool = (struct tool){ argv[0], pid, ends[!piped], 0 };
+	return 0;
+}
+
+int tool_finish(struct tool *tool, struct failure *failure)
+{
+	tool->status = -1;
+	close(fd_steal(&tool->fd));
+	waitpid(tool->pid, &tool->status, 0);
+	tool->pid = 0;
+	if (tool->status == 0)
+		return 0;
+	return failure_set(failure, FAILURE_FAILED, "correct what it reports, then " NEXT_REPEAT,
+			   "cannot complete the copy: %s has failed", tool->name);
+}
+
+void tool_clear(struct tool *tool)
+{
+	if (!tool->pid)
+		return;
+	kill(tool->pid, SIGKILL);
+	tool_finish(tool, NULL);
+}

@@ -1,0 +1,217 @@
+/* Follows a deploy, and then the restarts of the services that its record names as its followers.
+ * leased begins them. If it is older or has exited, the client that submitted the deploy does. */
+#include "ployzctl/client/deploy/brief.h"
+
+struct follow_chain {
+	struct ployzctl *ctl;
+	follow_fn fn;
+	void *userdata;
+	char *machine;
+	bool submitted;
+	bool shared;
+	bool report;
+	char *const *absent;
+	struct follow_commit *last;
+	struct follow *first;
+	const struct deploy *record; /* of `first`, which owns it */
+	struct follow **restarts;
+	size_t n_restarts;
+	char **current;	  /* the services of the last restart; borrowed from a record */
+	char **unsent[2]; /* the groups that this client has yet to submit; likewise */
+	int code;	  /* the result so far */
+};
+
+static void follow_next(struct follow_chain *chain, const struct deploy *last);
+
+static void name_unrestarted(const char *ns, char *const *services)
+{
+	for (; services && *services; services++)
+		terminal_line(stderr,
+			      "ployzctl: service %s is not restarted yet; after that deploy, run "
+			      "`ployzctl restart %s/%s`",
+			      *services, ns, *services);
+}
+
+static void note_commit(const struct follow_chain *chain, const struct deploy *record)
+{
+	if (chain->last && record && record->changed &&
+	    (record == chain->record || record->revision == chain->last->revision + 1))
+		*chain->last = (struct follow_commit){ record->revision, record->sequence };
+}
+
+/* The old instances of a failover cannot be removed until their machine is back. */
+static int code_of(const struct follow_chain *chain, int exit_code, const struct deploy *record)
+{
+	if (exit_code != EXIT_CLEANUP_PENDING || !record ||
+	    !streq(chain->record->verb, VERB_FAILOVER) || !outcome_awaits(record, chain->absent))
+		return exit_code;
+	return strv_count(record->unserved) ? EXIT_NO : EXIT_DONE;
+}
+
+static void on_restarted(int exit_code, const struct deploy *own, void *userdata)
+{
+	struct follow_chain *chain = userdata;
+	const struct deploy *record = chain->record;
+
+	note_commit(chain, own);
+	if (chain->ctl->signalled) {
+		if (follow_is_waiting(chain->restarts[chain->n_restarts - 1]))
+			name_unrestarted(record->ns, chain->current);
+		for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
+			name_unrestarted(record->ns, chain->unsent[i]);
+		chain->fn(chain->code ?: exit_code, record, chain->userdata);
+		return;
+	}
+	/* A restart after a failover commits, and inherits the pending clean-up. */
+	if (exit_code && !(own && own->changed))
+		for (char **service = chain->current; service && *service; service++)
+			terminal_line(
+				stderr,
+				"ployzctl: deploy %s is committed, but the restart after it has "
+				"failed; correct that, then run `ployzctl restart %s/%s`",
+				record->deploy, record->ns, *service);
+	if (code_of(chain, exit_code, own) && !chain->code)
+		chain->code = EXIT_NO;
+	follow_next(chain, own);
+}
+
+/* `request` is NULL if the deploy is running already. */
+static void follow_restart(struct follow_chain *chain, const char *id,
+			   const struct deploy_request *request)
+{
+	struct ployzctl *ctl = chain->ctl;
+	_cleanup_free_ char *names = strv_join(chain->current, ", ");
+	const struct follow_options options = {
+		.request = request,
+		.subject = SUBJECT_MIGRATE,
+		.deploy = id,
+		.ns = chain->record->ns,
+		.machine = chain->machine,
+		.report = true,
+		.begun = !request,
+		.absent = outcome_awaits(chain->record, chain->absent) ? chain->absent : NULL,
+		.shared = chain->shared || ctl->options.json
+	};
+	struct follow *follow = NULL;
+
+	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
+	follow = follow_new(ctl, &options, on_restarted, chain);
+	*array_add(chain->restarts, chain->n_restarts) = follow;
+	if (!chain->shared)
+		follow_take_signals(follow);
+}
+
+static void submit_restart(struct follow_chain *chain)
+{
+	_cleanup_free_ char *id = id_new();
+	_cleanup_free_ char *why = xasprintf("follows deploy %s", chain->record->deploy);
+	struct relocation relocation = { .slot = -1, .restart = chain->current };
+	const struct deploy_request request = { .deploy = id,
+						.ns = chain->record->ns,
+						.verb = (char *)"restart",
+						.from = (char *)chain->ctl->machine,
+						.why = why,
+						.plan_seq = -1,
+						.relocation = &relocation };
+
+	follow_restart(chain, id, &request);
+}
+
+/* `last` is the record of the deploy that has just ended, or NULL. */
+static void follow_next(struct follow_chain *chain, const struct deploy *last)
+{
+	if (last && last->next_deploy) {
+		chain->current = last->next_services;
+		follow_restart(chain, last->next_deploy, NULL);
+		return;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
+		if (chain->unsent[i]) {
+			chain->current = steal(chain->unsent[i]);
+			submit_restart(chain);
+			return;
+		}
+	chain->fn(chain->code, chain->record, chain->userdata);
+}
+
+static void on_ended(int exit_code, const struct deploy *record, void *userdata)
+{
+	struct follow_chain *chain = userdata;
+
+	chain->record = record;
+	chain->code = code_of(chain, exit_code, record);
+	note_commit(chain, record);
+	if (!record || !chain->report || follow_failure(chain->first) || chain->ctl->signalled) {
+		chain->fn(exit_code, record, chain->userdata);
+		return;
+	}
+	if (chain->submitted && !record->next_deploy) {
+		chain->unsent[0] = record->followers;
+		chain->unsent[1] = record->unready_followers;
+	}
+	follow_next(chain, record);
+}
+
+struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_options *options,
+				      follow_fn fn, void *userdata)
+{
+	struct follow_chain *chain = xmalloc(sizeof(*chain));
+
+	*chain = (struct follow_chain){ .ctl = ctl,
+					.fn = fn,
+					.userdata = userdata,
+					.machine = xstrdup(options->machine),
+					.submitted = options->request != NULL,
+					.shared = options->shared,
+					.report = options->report,
+					.absent = options->absent,
+					.last = options->last };
+	chain->first = follow_new(ctl, options, on_ended, chain);
+	return chain;
+}
+
+const struct follow *follow_chain_first(const struct follow_chain *chain)
+{
+	return chain->first;
+}
+
+void follow_chain_free(struct follow_chain *chain)
+{
+	if (!chain)
+		return;
+	for (size_t i = 0; i < chain->n_restarts; i++)
+		follow_free(chain->restarts[i]);
+	free(chain->restarts);
+	follow_free(chain->first);
+	free(chain->machine);
+	free(chain);
+}
+
+/* --- the blocking call */
+
+struct result {
+	bool done;
+	int code;
+};
+
+static void on_result(int exit_code, _unused_ const struct deploy *record, void *userdata)
+{
+	*(struct result *)userdata = (struct result){ true, exit_code };
+}
+
+int follow_run(struct ployzctl *ctl, const struct follow_options *options,
+	       struct deploy **ret_record)
+{
+	struct result result = { .done = false };
+	struct follow_chain *chain = NULL;
+
+	if (ctl->ended)
+		return ctl->exit_code;
+	chain = follow_chain_new(ctl, options, on_result, &result);
+	if (await_flag(ctl, &result.done) < 0)
+		result.code = ctl->exit_code;
+	else if (ret_record)
+		*ret_record = chain->record ? codec_copy(&deploy_schema, chain->record) : NULL;
+	follow_chain_free(chain);
+	return result.code;
+}

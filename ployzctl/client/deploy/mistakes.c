@@ -1,0 +1,158 @@
+/* Warns and asks before a deploy or a rollback that is probably a mistake. */
+#include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/salvage.h"
+#include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/core/older.h"
+
+/* --- deploys */
+
+/* A committed service without instances has only new slots too, but only a comparison shows that.
+ */
+static bool is_added(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].service, service) && plan->slots[i].action != SLOT_START)
+			return false;
+	for (size_t i = 0; i < plan->differences.count; i++)
+		if (difference_is_of_service(&plan->differences.items[i], service))
+			return !plan->differences.items[i].field;
+	return !plan->compared;
+}
+
+static bool removes_service(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].action == SLOT_REMOVE)
+			return true;
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], WARNING_SERVICE_REMOVED))
+			return true;
+	return false;
+}
+
+static bool mounts_existing(const struct plan *plan, const struct manifest *manifest)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (!plan->volumes[i].new_ && services_mount(manifest, plan->volumes[i].name))
+			return true;
+	return false;
+}
+
+void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
+{
+	if (plan->removes_all || !removes_service(plan))
+		return;
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (!is_added(plan, manifest->services[i].name))
+			return;
+	older_text_warnings(plan);
+	plan_add_warning(
+		plan,
+		warning_new(
+			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
+			next_step_new("to run both, give this project its own `name`, or "
+				      "use --namespace; after the deploy, run `ployzctl "
+				      "rollback %s --to %lld` to bring them back",
+				      plan->ns, (long long)plan->revision),
+			"this project has no `name`, and removes every service of "
+			"namespace %s, which may be another project's%s",
+			plan->ns,
+			mounts_existing(plan, manifest)
+				? "; it can also write to their volumes, which no rollback undoes"
+				: ""));
+}
+
+int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool shown)
+{
+	const bool asks = !task->ctl->options.yes && !task->digest && session_can_ask();
+	bool found = false;
+	int code = 0;
+
+	for (size_t i = 0; i < plan->n_warning_details; i++) {
+		const struct warning *warning = &plan->warning_details[i];
+		_cleanup_free_ char *text = warning_text(warning);
+
+		if ((!warning_is(warning, WARNING_PATH_EMPTIED) &&
+		     !warning_is(warning, WARNING_PROJECT_REPLACED)) ||
+		    strv_contains(task->warned, text))
+			continue;
+		/* A plan that is printed as text has the warning, if the deploy gets that far. */
+		if (task->ctl->options.json || (asks && !shown))
+			terminal_line(stderr, "warning: %s", text);
+		strv_push(&task->warned, steal(text));
+		found = true;
+	}
+	if (found && asks && !session_confirm(false, "Deploy anyway?", "deploy", &code))
+		return code;
+	return 0;
+}
+
+/* --- rollbacks */
+
+/* The store records only the last backup, which may have been made after the deletion. */
+static char *backup_step(const struct offsite_state *state, const char *ns, const char *volume)
+{
+	const struct head head = { .ns = (char *)ns };
+	_cleanup_free_ char *offer = salvage_offer(
+		&(struct salvage){ .head = &head, .volume = volume, .offsite = state });
+
+	if (offer)
+		return xasprintf(
+			"%s; `ployzctl volume show %s/%s` names a newer copy if there is one",
+			offer, ns, volume);
+	return xasprintf(
+		"if `ployzctl offsite ls` lists a backup from before the deletion, run "
+		"`ployzctl offsite restore %s/%s --at TIME`; `ployzctl ns history %s` shows "
+		"when the volume was deleted",
+		ns, volume, ns);
+}
+
+/* A restore or import is a revision, so a rollback without --to would then have another target. */
+static int warn_deleted(struct ployzctl *ctl, const struct plan *plan, int64_t to)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
+	const int r = schedules_read_offsite(ctl, &state, &failure);
+
+	if (r == -EINTR)
+		return await_report(ctl, &failure);
+	if (r < 0)
+		terminal_line(stderr, "warning: cannot find the last backup: %s", failure.message);
+	for (size_t i = 0; i < plan->n_volumes; i++) {
+		const char *name = plan->volumes[i].name;
+		_cleanup_free_ char *step = NULL;
+
+		if (!plan_volume_is_fresh(plan, &plan->volumes[i]) ||
+		    (i && streq(name, plan->volumes[i - 1].name)))
+			continue;
+		if (state || r < 0)
+			step = backup_step(state, plan->ns, name);
+		else
+			step = xasprintf(
+				"the cluster has no off-site backup; if you have an archive, first "
+				"run `ployzctl volume import %s/%s -f FILE`",
+				plan->ns, name);
+		terminal_line(stderr,
+			      "warning: volume %s/%s has been deleted, and a rollback does not "
+			      "bring its data back; %s; then repeat the rollback with --to %lld",
+			      plan->ns, name, step, (long long)to);
+	}
+	return 0;
+}
+
+int mistakes_confirm_rollback(struct deploy_task *task)
+{
+	_cleanup_free_ char *what =
+		xasprintf("roll back namespace %s onto an empty volume", task->plan->ns);
+	int code;
+
+	if (!plan_fresh_volume(task->plan))
+		return 0;
+	code = warn_deleted(task->ctl, task->plan, task->to);
+	if (code || task->ctl->options.dry_run)
+		return code;
+	task->confirmed = session_confirm(task->ctl->options.yes, "Roll back without that data?",
+					  what, &code);
+	return code;
+}

@@ -1,0 +1,473 @@
+/* Finds the cause of each problem among the others, and orders the problems into groups (pure). */
+#include "ployzctl/client/diagnosis/diagnosis.h"
+
+/* A daemon may notice a full disk this much later than its first effect. */
+#define NOTICE_USEC (60 * 1000000ULL)
+
+/* A problem, and what it concerns. */
+struct finding {
+	struct problem *problem;
+	enum problem_kind kind;
+	char *machine; /* where it is; NULL: on no single machine */
+	char *daemon;  /* that does not answer */
+	char *route, *volume;
+	const struct head *head;
+	const struct head_service *service;
+	struct slot_state state; /* of an instance */
+	struct finding *cause;
+	bool placed;
+};
+
+struct findings {
+	const struct status *status;
+	struct quorum *quorum; /* may be NULL */
+	struct finding *items;
+	size_t count;
+};
+
+static void findings_clear(struct findings *all)
+{
+	for (size_t i = 0; i < all->count; i++) {
+		free(all->items[i].machine);
+		free(all->items[i].daemon);
+		free(all->items[i].route);
+		free(all->items[i].volume);
+	}
+	free(all->items);
+	quorum_free(all->quorum);
+}
+
+static void locate_instance(const struct status *status, const char *id, struct finding *finding)
+{
+	for (size_t i = 0; !finding->head && i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+		const struct slot *slot = head_instance(head, id, &finding->service);
+
+		if (!slot)
+			continue;
+		finding->head = head;
+		finding->state = shortfall_state(&status->census, slot->machine, id);
+		if (!finding->machine)
+			finding->machine = xstrdup(slot->machine);
+	}
+}
+
+static struct finding finding_of(const struct status *status, struct problem *problem)
+{
+	_cleanup_free_ char *ns = problem_part(problem, "NAMESPACE");
+	_cleanup_free_ char *service = problem_part(problem, "SERVICE");
+	_cleanup_free_ char *instance = problem_part(problem, "INSTANCE");
+	const struct snapshot_head *at = snapshot_head(status->snapshot, ns);
+	struct finding finding = {
+		.problem = problem,
+		.kind = problem_kind_of(problem),
+		.machine = xstrdup(problem->machine) ?: problem_part(problem, "MACHINE"),
+		.daemon = problem_part(problem, "DAEMON"),
+		.route = problem_part(problem, "ROUTE"),
+		.volume = problem_part(problem, "VOLUME"),
+		.head = at ? at->head : NULL,
+		.service = at && service ? head_service(at->head, service) : NULL,
+	};
+
+	for (size_t i = 0; at && i < at->head->n_routes; i++)
+		if (streq(at->head->routes[i].key, finding.route))
+			finding.service = head_service(at->head, at->head->routes[i].service);
+	if (instance)
+		locate_instance(status, instance, &finding);
+	return finding;
+}
+
+/* --- how an effect relates to its cause */
+
+struct relation {
+	const struct findings *all;
+	const struct finding *effect, *cause;
+};
+
+static bool same_machine(struct relation r)
+{
+	return r.effect->machine && streq(r.effect->machine, r.cause->machine);
+}
+
+static bool same_service(struct relation r)
+{
+	return r.effect->service && r.effect->service == r.cause->service;
+}
+
+static bool same_route(struct relation r)
+{
+	return r.effect->head == r.cause->head && streq(r.effect->route, r.cause->route);
+}
+
+static bool same_instance(struct relation r)
+{
+	return r.effect->state.last && r.effect->state.last == r.cause->state.last;
+}
+
+/* The replicas or the routes of one service have the same fault. */
+static bool same_step(struct relation r)
+{
+	return r.cause < r.effect && !r.cause->cause && same_service(r) &&
+	       streq(r.effect->problem->next, r.cause->problem->next);
+}
+
+/* agentd knows best what takes the room. */
+static int disk_rank(const struct finding *disk)
+{
+	return 4 * !disk->problem->advisory + 2 * streq(disk->problem->daemon, "agentd") +
+	       (strstr(disk->problem->object ?: "", "engine") != NULL);
+}
+
+static bool always(_unused_ struct relation r)
+{
+	return true;
+}
+
+static bool same_disk(struct relation r)
+{
+	const int better = disk_rank(r.cause) - disk_rank(r.effect);
+
+	return same_machine(r) && r.effect->problem->device &&
+	       streq(r.effect->problem->device, r.cause->problem->device) &&
+	       (better > 0 || (better == 0 && r.cause < r.effect));
+}
+
+static bool has_no_room(struct relation r)
+{
+	const uint64_t effect_usec = status_age_usec(r.all->status, r.effect->problem->since);
+	const uint64_t cause_usec = status_age_usec(r.all->status, r.cause->problem->since);
+	const bool is_older = r.effect->problem->since && effect_usec > cause_usec &&
+			      effect_usec - cause_usec > NOTICE_USEC;
+
+	return same_machine(r) && !r.cause->problem->advisory && !is_older;
+}
+
+/* An instance that has ended needs its own step also when there is room again. */
+static bool engine_has_no_room(struct relation r)
+{
+	return streq(r.cause->problem->daemon, "agentd") && !r.effect->state.unknown &&
+	       !r.effect->state.ended && has_no_room(r);
+}
+
+static bool hides_instance(struct relation r)
+{
+	return same_machine(r) && r.effect->state.unknown &&
+	       (!r.cause->daemon || streq(r.cause->daemon, "agentd"));
+}
+
+static bool is_other_end(struct relation r)
+{
+	return r.cause < r.effect &&
+	       !status_reaches(r.all->status, r.effect->machine, r.cause->machine);
+}
+
+/* A machine that others reach is silent because the stores cannot pass requests on. */
+static bool is_behind_link(struct relation r)
+{
+	const struct response *response =
+		shortfall_response(&r.all->status->census, r.effect->machine);
+
+	return response && response->presence == PRESENCE_SILENT &&
+	       status_stores_are_apart(r.all->status);
+}
+
+static bool is_behind_path(struct relation r)
+{
+	return r.effect->state.unknown &&
+	       strv_contains(r.all->status->census.narrow, r.effect->machine);
+}
+
+static bool mounts_volume(struct relation r)
+{
+	const struct service *spec = NULL;
+
+	if (!r.effect->service || r.effect->head != r.cause->head || !r.cause->volume)
+		return false;
+	spec = shortfall_spec(&r.all->status->census, r.effect->head, r.effect->service);
+	return spec && service_mounts(spec, r.cause->volume);
+}
+
+static bool has_leftovers(struct relation r)
+{
+	const struct records *records = r.all->status->records;
+	_cleanup_free_ char *deploy = problem_part(r.effect->problem, "DEPLOY");
+
+	for (size_t i = 0; records && i < records->count; i++)
+		for (size_t j = 0; j < records->items[i]->n_left; j++)
+			if (streq(records->items[i]->deploy, deploy) &&
+			    streq(records->items[i]->left[j].machine, r.cause->machine))
+				return true;
+	return false;
+}
+
+static bool runs_store(struct relation r)
+{
+	return r.cause->machine && quorum_seat(r.all->quorum, r.cause->machine);
+}
+
+static bool store_has_no_room(struct relation r)
+{
+	return runs_store(r) && !r.cause->problem->advisory &&
+	       streq(r.cause->problem->daemon, "meshd");
+}
+
+/* The check's own finding stands for those of the daemons. No machine or link is the cause if the
+ * only store is local, or on a machine that answers echoes. */
+static bool stops_store(struct relation r)
+{
+	const struct status *status = r.all->status;
+	const struct quorum *quorum = r.all->quorum;
+
+	if (!status->snapshot->mirror)
+		return false;
+	if (r.cause->kind == PROBLEM_STORE_UNREACHABLE)
+		return !r.cause->machine;
+	if (r.cause->kind == PROBLEM_MACHINE_UNREACHABLE)
+		return runs_store(r) &&
+		       !status_reaches(status, status->ctl->local, r.cause->machine);
+	return !quorum_seat(quorum, status->ctl->local) || quorum->n_seats > 1;
+}
+
+static bool answers_check(struct relation r)
+{
+	const char *check = r.effect->problem->object, *daemon = r.cause->daemon;
+
+	return streq(r.cause->machine, r.all->status->ctl->machine) &&
+	       ((streq(check, "leases") && streq(daemon, "leased")) ||
+		(streq(check, "usage") && streq(daemon, "meshd")) ||
+		(streq(check, "certificates") && streq(daemon, "certd")));
+}
+
+static bool has_ready_replica(struct relation r)
+{
+	return shortfall_service(&r.all->status->census, r.cause->head, r.cause->service, NULL)
+		       .ready > 0;
+}
+
+static bool stops_service(struct relation r)
+{
+	return same_service(r) && !has_ready_replica(r);
+}
+
+static bool stops_gateway(struct relation r)
+{
+	return r.effect->service && r.effect->service->n_slots;
+}
+
+/* Whether the route's service may call the other one. Many manifests have no `depends_on`, so a
+ * service that has a port, a volume and no route counts too. */
+static bool may_call(struct relation r)
+{
+	const struct head *head = r.effect->head;
+	const struct service *spec = NULL;
+
+	if (!r.effect->service || !r.cause->service || head != r.cause->head)
+		return false;
+	spec = shortfall_spec(&r.all->status->census, head, r.effect->service);
+	if (spec && strv_contains(spec->depends_on, r.cause->service->name))
+		return true;
+	for (size_t i = 0; i < head->n_routes; i++)
+		if (streq(head->routes[i].service, r.cause->service->name))
+			return false;
+	spec = shortfall_spec(&r.all->status->census, head, r.cause->service);
+	for (size_t i = 0; spec && i < spec->n_mounts; i++)
+		if (spec->mounts[i].volume)
+			return r.cause->service->n_ports > 0;
+	return false;
+}
+
+/* An instance that is not ready gets no requests while another one is. */
+static bool fails_requests(struct relation r)
+{
+	return (same_service(r) || may_call(r)) &&
+	       (r.cause->kind != PROBLEM_INSTANCE_NOT_READY || !has_ready_replica(r));
+}
+
+static bool fails_writes(struct relation r)
+{
+	const struct head *head = r.effect->head;
+
+	if (r.cause->problem->advisory || !streq(r.cause->problem->daemon, "agentd"))
+		return false;
+	for (size_t i = 0; head && i < head->n_volumes; i++)
+		if (streq(head->volumes[i].machine, r.cause->machine))
+			return true;
+	return false;
+}
+
+/* --- the rules */
+
+#define KINDS(...) ((const enum problem_kind[]){ __VA_ARGS__, PROBLEM_UNKNOWN })
+#define INSTANCE_KINDS PROBLEM_INSTANCE_NOT_READY, PROBLEM_INSTANCE_RESTARTING
+#define MACHINE_KINDS PROBLEM_MACHINE_UNREACHABLE, PROBLEM_MACHINE_FILTERED
+#define WITHOUT_STORE \
+	PROBLEM_STORE_UNREACHABLE, PROBLEM_VIEW_STALE, PROBLEM_FACTS_UNREAD, PROBLEM_CHECK_FAILED
+
+/* The first rule that holds gives a problem its cause. */
+static const struct rule {
+	const enum problem_kind *effects, *causes;
+	bool (*holds)(struct relation relation);
+} rules[] = {
+	{ KINDS(PROBLEM_DISK_FULL), KINDS(PROBLEM_DISK_FULL), same_disk },
+	{ KINDS(PROBLEM_SERVER_ERROR, PROBLEM_PROXY_FILES_UNWRITABLE,
+		PROBLEM_CERTIFICATES_UNWRITABLE, PROBLEM_VIEW_STALE),
+	  KINDS(PROBLEM_DISK_FULL), has_no_room },
+	{ KINDS(PROBLEM_STORE_FAILING, PROBLEM_STORE_UNREACHABLE, PROBLEM_FACTS_REFUSED,
+		PROBLEM_QUORUM_UNHEALTHY),
+	  KINDS(PROBLEM_DISK_FULL), store_has_no_room },
+	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY, PROBLEM_SERVER_ERROR, PROBLEM_SECRET_LOST,
+		PROBLEM_NETWORK_UNUSABLE, PROBLEM_RESOLVER_UNAVAILABLE),
+	  KINDS(PROBLEM_STORE_EMPTIED), always },
+	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY, PROBLEM_SERVER_ERROR),
+	  KINDS(PROBLEM_MACHINE_REMOVED, PROBLEM_MACHINE_ISOLATED, PROBLEM_STORE_NO_QUORUM,
+		PROBLEM_MACHINE_UNREACHABLE),
+	  stops_store },
+	{ KINDS(WITHOUT_STORE), KINDS(PROBLEM_STORE_UNREACHABLE), stops_store },
+	{ KINDS(PROBLEM_CHECK_FAILED), KINDS(PROBLEM_DAEMON_UNREACHABLE), answers_check },
+	{ KINDS(PROBLEM_QUORUM_UNHEALTHY), KINDS(MACHINE_KINDS), runs_store },
+	{ KINDS(PROBLEM_STANDBY_UNREACHABLE), KINDS(MACHINE_KINDS), same_machine },
+	{ KINDS(PROBLEM_DEPLOY_LEFTOVERS), KINDS(MACHINE_KINDS), has_leftovers },
+	{ KINDS(PROBLEM_PEER_UNREACHABLE, PROBLEM_ROUTE_UNSERVED), KINDS(PROBLEM_LINKS_DOWN),
+	  same_machine },
+	{ KINDS(PROBLEM_LINKS_DOWN), KINDS(PROBLEM_LINKS_DOWN), is_other_end },
+	{ KINDS(PROBLEM_MACHINE_UNREACHABLE), KINDS(PROBLEM_LINKS_DOWN), is_behind_link },
+	{ KINDS(PROBLEM_PROXY_UNREACHABLE), KINDS(PROBLEM_PORT_TAKEN), same_machine },
+
+	{ KINDS(INSTANCE_KINDS), KINDS(PROBLEM_VOLUME_LOST), mounts_volume },
+	{ KINDS(INSTANCE_KINDS), KINDS(PROBLEM_PATH_NARROW), is_behind_path },
+	{ KINDS(INSTANCE_KINDS),
+	  KINDS(MACHINE_KINDS, PROBLEM_DAEMON_UNREACHABLE, PROBLEM_ENGINE_UNREACHABLE),
+	  hides_instance },
+	{ KINDS(INSTANCE_KINDS), KINDS(PROBLEM_CONTAINER_PAUSED), same_instance },
+	{ KINDS(PROBLEM_INSTANCE_NOT_READY), KINDS(PROBLEM_BRIDGE_BROKEN), same_machine },
+	{ KINDS(INSTANCE_KINDS), KINDS(PROBLEM_DISK_FULL), engine_has_no_room },
+	{ KINDS(INSTANCE_KINDS), KINDS(INSTANCE_KINDS), same_step },
+	{ KINDS(PROBLEM_REPLICAS_MISSING), KINDS(PROBLEM_REPLICAS_MISSING), same_step },
+
+	{ KINDS(PROBLEM_SITE_DOWN), KINDS(INSTANCE_KINDS), stops_service },
+	{ KINDS(PROBLEM_SITE_DOWN),
+	  KINDS(PROBLEM_ROUTE_UNSERVED, PROBLEM_ROUTE_REFUSED, PROBLEM_ROUTE_MISSING), same_route },
+	{ KINDS(PROBLEM_SITE_DOWN), KINDS(PROBLEM_PROXY_UNREACHABLE), stops_gateway },
+	{ KINDS(PROBLEM_SITE_DOWN), KINDS(PROBLEM_STORE_UNREACHABLE), stops_store },
+	{ KINDS(PROBLEM_SITE_DOWN), KINDS(PROBLEM_SITE_DOWN), same_step },
+	{ KINDS(PROBLEM_SITE_ERRORS), KINDS(PROBLEM_SITE_DOWN), same_route },
+	{ KINDS(PROBLEM_SITE_ERRORS), KINDS(INSTANCE_KINDS, PROBLEM_CONTAINER_PAUSED),
+	  fails_requests },
+	{ KINDS(PROBLEM_SITE_ERRORS), KINDS(PROBLEM_DISK_FULL), fails_writes },
+	{ KINDS(PROBLEM_SITE_ERRORS), KINDS(PROBLEM_SITE_ERRORS), same_step },
+};
+
+static bool is_among(const enum problem_kind *kinds, enum problem_kind kind)
+{
+	for (; *kinds != PROBLEM_UNKNOWN; kinds++)
+		if (*kinds == kind)
+			return true;
+	return false;
+}
+
+static struct finding *root_of(struct finding *finding)
+{
+	while (finding->cause)
+		finding = finding->cause;
+	return finding;
+}
+
+static void apply(const struct findings *all, const struct rule *rule, struct finding *effect)
+{
+	if (!is_among(rule->effects, effect->kind))
+		return;
+	for (size_t i = 0; !effect->cause && i < all->count; i++) {
+		struct finding *cause = &all->items[i];
+
+		if (is_among(rule->causes, cause->kind) && root_of(cause) != effect &&
+		    rule->holds((struct relation){ all, effect, cause }))
+			effect->cause = cause;
+	}
+}
+
+/* --- the order */
+
+static const enum problem_kind losses[] = { PROBLEM_STORE_DAMAGED, PROBLEM_STORE_EMPTIED,
+					    PROBLEM_BOOTSTRAP_FAILED, PROBLEM_UNKNOWN };
+
+/* The groups with these kinds come first: what visitors notice, and a loss in the store. */
+static const enum problem_kind *const leading[] = {
+	KINDS(PROBLEM_SITE_DOWN),
+	KINDS(PROBLEM_SITE_ERRORS),
+	losses,
+	KINDS(PROBLEM_ROUTES_PAUSED, PROBLEM_CERTIFICATE_MISSING, PROBLEM_CERTIFICATE_FAILED,
+	      PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_ROUTE_INCOMPLETE),
+};
+
+/* After a loss in the store, other steps are refused or rest on it. Its step must therefore be the
+ * first one, also where a site is down. */
+static void defer_to_loss(const struct findings *all)
+{
+	const struct problem *loss = NULL;
+
+	for (size_t i = 0; !loss && i < all->count; i++)
+		if (is_among(losses, all->items[i].kind))
+			loss = all->items[i].problem;
+	for (size_t i = 0; loss && i < all->count; i++)
+		if (problem_is_site(all->items[i].problem)) {
+			all->items[i].cause = NULL;
+			problem_set_next(
+				all->items[i].problem,
+				next_step_new(
+					"first repair the store, as its problem below states"));
+		}
+}
+
+static void place(struct finding *finding, struct problem_list *ordered)
+{
+	const struct problem *root = root_of(finding)->problem;
+	const struct problem_cause cause = { root->kind, root->object };
+
+	if (finding->placed)
+		return;
+	if (finding->cause)
+		finding->problem->cause = codec_copy(&problem_cause_schema, &cause);
+	if (finding->cause && problem_is_site(finding->problem))
+		problem_set_next(finding->problem, problem_next(root));
+	finding->placed = true;
+	*array_add(ordered->problems, ordered->n_problems) = *finding->problem;
+}
+
+static void place_group(const struct findings *all, struct finding *root,
+			struct problem_list *ordered)
+{
+	static const enum problem_kind effects[] = { PROBLEM_SITE_DOWN, PROBLEM_SITE_ERRORS };
+
+	if (root->placed)
+		return;
+	for (size_t k = 0; !problem_is_site(root->problem) && k < ARRAY_SIZE(effects); k++)
+		for (size_t i = 0; i < all->count; i++)
+			if (all->items[i].kind == effects[k] && root_of(&all->items[i]) == root)
+				place(&all->items[i], ordered);
+	place(root, ordered);
+	for (size_t i = 0; i < all->count; i++)
+		if (root_of(&all->items[i]) == root)
+			place(&all->items[i], ordered);
+}
+
+void causes_find(const struct status *status, struct problem_list *problems)
+{
+	_cleanup_(findings_clear) struct findings all = { status, status_quorum(status), NULL, 0 };
+	struct problem_list ordered = { NULL, 0 };
+
+	for (size_t i = 0; i < problems->n_problems; i++)
+		*array_add(all.items, all.count) = finding_of(status, &problems->problems[i]);
+	for (size_t k = 0; k < ARRAY_SIZE(rules); k++)
+		for (size_t i = 0; i < all.count; i++)
+			apply(&all, &rules[k], &all.items[i]);
+	defer_to_loss(&all);
+	for (size_t k = 0; k < ARRAY_SIZE(leading); k++)
+		for (size_t i = 0; i < all.count; i++)
+			if (is_among(leading[k], all.items[i].kind))
+				place_group(&all, root_of(&all.items[i]), &ordered);
+	for (size_t i = 0; i < all.count; i++)
+		if (!all.items[i].cause)
+			place_group(&all, &all.items[i], &ordered);
+	free(problems->problems);
+	*problems = ordered;
+}

@@ -1,0 +1,140 @@
+/* Decides whether a check could have found a problem; only then has the problem ended (pure). */
+#include "ployzctl/client/diagnosis/diagnosis.h"
+
+/* Whether the daemon was asked and has not answered. NULL stands for all daemons of the machine. */
+static bool is_silent(const struct status *status, const char *machine, const char *daemon)
+{
+	bool asked = false;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (!streq(o->machine, machine) || (daemon && !streq(o->daemon, daemon)))
+			continue;
+		if (o->answer)
+			return false;
+		asked = true;
+	}
+	return asked;
+}
+
+/* NULL stands for all machines. */
+static bool lacks_routes(const struct status *status, const char *machine)
+{
+	bool lacks = status->snapshot->mirror;
+
+	for (size_t i = 0; i < status->n_routes; i++) {
+		if (machine && !streq(status->routes[i].machine, machine))
+			continue;
+		if (status->routes[i].list)
+			return false;
+		lacks = true;
+	}
+	return lacks;
+}
+
+/* Whether a machine that runs cannot tell what its gateway's visitors get. */
+static bool lacks_gateway(const struct status *status)
+{
+	for (size_t i = 0; i < status->n_routes; i++) {
+		const struct observed_routes *routes = &status->routes[i];
+
+		if (routes->list ? routes->list->proxy_error != NULL
+				 : !is_silent(status, routes->machine, NULL))
+			return true;
+	}
+	return false;
+}
+
+static bool lacks_instance(const struct status *status, const char *instance)
+{
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_services; j++)
+			for (size_t k = 0; k < head->services[j].n_slots; k++) {
+				const struct slot *slot = &head->services[j].slots[k];
+
+				if (streq(slot->instance, instance))
+					return shortfall_state(&status->census, slot->machine,
+							       instance)
+						.unknown;
+			}
+	}
+	return status->snapshot->mirror;
+}
+
+static bool lacks_machine(const struct status *status)
+{
+	for (size_t i = 0; i < status->census.n_responses; i++)
+		if (status->census.responses[i].error)
+			return true;
+	return false;
+}
+
+/* Whether the check lacks a source of which the cluster has only one. */
+static bool lacks_source(const struct status *status, enum problem_source source)
+{
+	if (status->snapshot->mirror)
+		return true;
+	switch (source) {
+	case FOUND_IN_RECORDS:
+		return !status->records;
+	case FOUND_IN_SCHEDULES:
+		return !status->records || status->timetable_error;
+	case FOUND_IN_OFFSITE:
+		return !status->records || status->timetable_error || status->keyring_error ||
+		       status->offsite_error;
+	case FOUND_IN_RISK:
+		return status->protection_unknown || status->offsite_error || lacks_machine(status);
+	case FOUND_IN_KEYS:
+		return status->keyring_error;
+	case FOUND_IN_CERTIFICATES:
+		return status->keyring_error || status->certificates_error;
+	case FOUND_IN_USAGE:
+		return !status->usage;
+	case FOUND_IN_MANIFESTS:
+		return status->census.unread.n_problems > 0;
+	default:
+		return false;
+	}
+}
+
+bool status_hides(const struct problem *problem, const void *userdata)
+{
+	const struct status *status = userdata;
+	const enum problem_kind kind = problem_kind_of(problem);
+	const enum problem_source source = problem_kind_source(kind);
+	_cleanup_free_ char *machine = problem_part(problem, "MACHINE");
+	_cleanup_free_ char *daemon = problem_part(problem, "DAEMON");
+
+	if (!status->snapshot || !problem->kind)
+		return !status->snapshot;
+	if (kind == PROBLEM_PEER_UNREACHABLE && is_silent(status, machine, NULL))
+		return true;
+	if (problem_is_site(problem) && lacks_gateway(status))
+		return true;
+	if (problem->machine)
+		return is_silent(status, problem->machine, problem->daemon);
+	if (!problem->object || streq(problem->object, "*"))
+		return lacks_source(status, source);
+	switch (source) {
+	case FOUND_IN_DAEMON:
+		return machine ? is_silent(status, machine, daemon) : lacks_source(status, source);
+	case FOUND_IN_GATEWAYS:
+		return lacks_routes(status, machine) || (!machine && lacks_source(status, source));
+	case FOUND_IN_TRAFFIC:
+		return status->traffic_error || lacks_source(status, source) ||
+		       site_may_have_errors(status, problem);
+	case FOUND_IN_INSTANCES:
+		return lacks_instance(status, problem->object);
+	case FOUND_IN_MESHD:
+		return is_silent(status, machine, "meshd");
+	case FOUND_IN_MACHINE:
+		return status->snapshot->mirror && is_silent(status, machine, NULL);
+	case FOUND_IN_TIMERD:
+		return is_silent(status, status->ctl->local, "timerd");
+	default:
+		return lacks_source(status, source);
+	}
+}

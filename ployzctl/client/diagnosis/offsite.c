@@ -1,0 +1,234 @@
+/* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
+#include "lib/model/recovery/unfinished.h"
+#include "lib/model/rules/offsite-gaps.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+
+#define DAY_S 86400
+
+const struct secret_version *status_offsite_settings(const struct status *status)
+{
+	_cleanup_free_ char *subject = secret_subject(SYSTEM_NAMESPACE, OFFSITE_SECRET);
+	const struct secret *secret = map_get(&status->keyring.secrets, subject);
+
+	return secret ? secret_version(secret, 0) : NULL;
+}
+
+char *status_offsite_summary(const struct status *status)
+{
+	const struct offsite_state *state = status->offsite;
+	_cleanup_free_ char *time = NULL, *age = NULL;
+
+	if (!status_offsite_settings(status) || status->offsite_error)
+		return NULL;
+	if (!state || !state->completed_s)
+		return xstrdup("off-site backup: this cluster has no complete one");
+	time = time_format((uint64_t)state->completed_s * 1000000);
+	age = age_of(time, status->now_usec);
+	return xasprintf("off-site backup: the last complete one is %s old", age ?: "-");
+}
+
+/* The record expires after 90 days without a command; the settings do not. */
+static int64_t protected_since_s(const struct status *status)
+{
+	uint64_t usec = 0;
+
+	if (status->offsite && status->offsite->since_s)
+		return MAX2(status->offsite->completed_s, status->offsite->since_s);
+	time_parse(status_offsite_settings(status)->since ?: "", &usec);
+	return (int64_t)(usec / 1000000);
+}
+
+static struct next_step overdue_step(const struct timetable_row *row)
+{
+	if (!timetable_schedule(row))
+		return next_step_new("run `ployzctl offsite backup`; `ployzctl offsite set "
+				     "REPOSITORY` schedules it again");
+	if (timetable_is_paused(row))
+		return next_step_new(
+			"unless this is a drill, run `ployzctl schedule resume " OFFSITE_SCHEDULE
+			"`");
+	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
+}
+
+/* A backup is overdue when a run after the last complete one has had its time. Returns when it was
+ * due, or 0. */
+static int64_t overdue_since_s(const struct status *status)
+{
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+	const struct schedule_record *schedule = timetable_schedule(row);
+	const struct schedule_run *last = schedule_last_run(timetable_state(row));
+	const int64_t now_s = (int64_t)(status->now_usec / 1000000);
+	int64_t due_s = 0, grace_s = SCHEDULE_LATE_S;
+
+	if (!status_offsite_settings(status) || status->timetable_error)
+		return 0;
+	due_s = schedule ? times_next(schedule->times, protected_since_s(status))
+			 : protected_since_s(status) + DAY_S;
+	if (due_s > now_s || !status->records)
+		return 0;
+	if (schedule)
+		grace_s = MIN2(grace_s, times_next(schedule->times, due_s) - due_s);
+	/* The first run that was due is still at work. */
+	if (schedule && last && last->outcome == RUN_RUNNING && last->due_s <= due_s)
+		return 0;
+	return now_s > due_s + grace_s ? due_s : 0;
+}
+
+static void add_overdue(const struct status *status, struct problem_list *problems)
+{
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+	const int64_t due_s = overdue_since_s(status);
+	_cleanup_free_ char *time = NULL, *due = NULL;
+
+	if (!due_s)
+		return;
+	due = offsite_time(due_s);
+	time = status->offsite && status->offsite->completed_s
+		       ? offsite_time(status->offsite->completed_s)
+		       : NULL;
+	problem_add(problems, PROBLEM_OFFSITE_OVERDUE, NULL, overdue_step(row),
+		    "the off-site backup that was due at %s is missing; %s%s", due,
+		    time ? "the last complete one is of " : "this cluster has no complete one",
+		    time ?: "");
+}
+
+/* Whether the restore would replace a volume whose machine answers, and is not known to lack it. */
+static bool replaces_data(const struct status *status, const struct unfinished_restore *restore,
+			  const struct head *head)
+{
+	if (!head || !(restore->volume || head->n_services))
+		return false;
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *record = &head->volumes[i];
+		const struct response *response =
+			shortfall_response(&status->census, record->machine);
+
+		if (!response || response->contact == CONTACT_SILENT ||
+		    (restore->volume && !streq(restore->volume, record->name)))
+			continue;
+		if (!response->copies ||
+		    volume_copy_is_complete(volume_listed_find(response->copies, head->ns,
+							       record->name, record->generation)))
+			return true;
+	}
+	return false;
+}
+
+/* The machine whose loss has led to the restore may have returned. */
+static struct next_step unfinished_step(const struct status *status,
+					const struct unfinished_restore *restore,
+					const struct head *head, const char *target)
+{
+	if (replaces_data(status, restore, head))
+		return next_step_new(
+			"unless it is still running, keep the present data and give it up with "
+			"`ployzctl offsite restore %s --abandon`, or replace that data and finish "
+			"it with `ployzctl offsite restore %s`",
+			target, restore->arguments);
+	return next_step_new("unless it is still running, finish it with `ployzctl offsite restore "
+			     "%s`, or give it up with `ployzctl offsite restore %s --abandon`",
+			     restore->arguments, target);
+}
+
+static void add_unfinished(const struct status *status, const struct unfinished_restore *restore,
+			   struct problem_list *problems)
+{
+	const struct snapshot_head *at = snapshot_head(status->snapshot, restore->ns);
+	_cleanup_free_ char *target = unfinished_target(restore),
+			    *time = offsite_time(restore->began_s);
+
+	if (!restore->arguments || unfinished_is_obsolete(restore, at ? at->head : NULL))
+		return;
+	problem_add(problems, PROBLEM_RESTORE_UNFINISHED, OBJECT_OF(restore->ns),
+		    unfinished_step(status, restore, at ? at->head : NULL, target),
+		    "the restore of %s %s, which began at %s, is unfinished",
+		    restore->volume ? "volume" : "namespace", target, time);
+}
+
+static void add_fork(const struct offsite_state *state, struct problem_list *problems)
+{
+	_cleanup_free_ char *step = NULL;
+
+	if (!state || !state->chain || !state->chain->rival)
+		return;
+	step = offsite_fork_step(state->chain->rival);
+	problem_add(problems, PROBLEM_OFFSITE_FORKED, NULL, next_step_new("%s", step),
+		    "another writer has put backup %s into the off-site repository, so no backup "
+		    "expires",
+		    state->chain->rival);
+}
+
+void status_offsite_problems(const struct status *status, struct problem_list *problems)
+{
+	if (status->offsite_error && !status->timetable_error) {
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("offsite"),
+			    next_step_new("run `ployzctl offsite ls`"),
+			    "cannot check the off-site backups: %s", status->offsite_error);
+		return;
+	}
+	for (size_t i = 0; status->offsite && i < status->offsite->n_restores; i++)
+		add_unfinished(status, &status->offsite->restores[i], problems);
+	add_overdue(status, problems);
+	add_fork(status->offsite, problems);
+}
+
+/* --- notes */
+
+static struct next_step protection_step(const struct status *status, const struct head *head,
+					const struct head_volume *volume)
+{
+	const struct member *member = snapshot_member(status->snapshot, volume->machine);
+
+	if (volume->mode == VOLUME_SHARED)
+		return next_step_new("if its data matters, deploy it with the mode colocated");
+	if (volume->unsaved)
+		return next_step_new("if its data matters, remove `backup: false` from it");
+	if (status_offsite_settings(status) && member && !member_takes_part(member))
+		return next_step_new("its machine was removed, so run `ployzctl volume show %s/%s`",
+				     head->ns, volume->name);
+	if (status_offsite_settings(status))
+		return next_step_new("run `ployzctl offsite backup %s`", head->ns);
+	return next_step_new("run `ployzctl offsite set REPOSITORY`");
+}
+
+static void add_notes(const struct status *status, const struct head *head,
+		      struct problem_list *notes)
+{
+	const struct release *release = map_get(&status->census.releases, head->ns);
+	_cleanup_(strv_freep) char **paths = release ? offsite_host_paths(release->manifest) : NULL;
+	_cleanup_free_ char *list = strv_join(paths, ", ");
+
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *volume = &head->volumes[i];
+		const bool earlier = offsite_is_earlier(status->offsite, head->ns, volume);
+
+		if (shortfall_standby(&status->census, head->ns, volume) ||
+		    (!earlier && offsite_has_volume(status->offsite, head->ns, volume->name)))
+			continue;
+		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),
+			    protection_step(status, head, volume),
+			    "volume %s/%s has neither a standby nor an off-site backup%s", head->ns,
+			    volume->name, earlier ? " since it was created or imported" : "");
+	}
+	if (paths)
+		problem_add(
+			notes, PROBLEM_HOST_PATHS_UNSAVED, OBJECT_OF(head->ns),
+			next_step_new("move that data into a volume, or back it up in another way"),
+			"namespace %s can write to host paths that no off-site backup has: %s",
+			head->ns, list);
+}
+
+void status_offsite_notes(const struct status *status, struct problem_list *notes)
+{
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+
+	if (status->snapshot->mirror || status->keyring_error || status->offsite_error)
+		return;
+	if (status_offsite_settings(status) && timetable_schedule(row) &&
+	    timetable_is_paused(row) && !overdue_since_s(status))
+		problem_add(notes, PROBLEM_OFFSITE_OVERDUE, NULL, overdue_step(row),
+			    "the cluster makes no off-site backups: schedule " OFFSITE_SCHEDULE
+			    " is paused");
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		add_notes(status, status->snapshot->heads[i].head, notes);
+}

@@ -1,0 +1,283 @@
+/* Finds the standbys on which a failover could not continue, the copies that show a failover
+ * which the store has lost, and the volumes that have gone back in time (pure). */
+#include "lib/model/rules/rewind.h"
+#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/coverage.h"
+
+#define RECENT_USEC (30 * 1000000ULL)
+
+const struct head_volume *shortfall_record(const struct census *census,
+					   const struct volume_copy *copy)
+{
+	const struct snapshot_head *at = snapshot_head(census->snapshot, copy->ns);
+
+	return at ? head_volume(at->head, copy->volume, NULL) : NULL;
+}
+
+const struct standby *shortfall_standby(const struct census *census, const char *ns,
+					const struct head_volume *volume)
+{
+	const struct standby *found = NULL;
+
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct standby *standby = &census->standbys[i];
+		const struct volume_copy *copy = standby->copy;
+
+		if (streq(copy->ns, ns) && descent_is_standby(volume, copy) &&
+		    !streq(standby->machine, volume->machine) &&
+		    (!found || descent_is_newer(copy, found->copy)))
+			found = standby;
+	}
+	return found;
+}
+
+char **shortfall_standby_images(const struct census *census, const char *machine)
+{
+	char **images = NULL;
+
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_services; j++)
+			if (descent_needs_image(head, &head->services[j], machine))
+				strv_push_unique(&images, xstrdup(head->services[j].digest));
+	}
+	return images;
+}
+
+/* --- the problems */
+
+static bool is_silent(const struct response *response)
+{
+	return response->contact == CONTACT_SILENT || response->contact == CONTACT_NO_ENGINE;
+}
+
+static void check_machines(const struct census *census, const struct head *head,
+			   const struct head_volume *volume, struct problem_list *problems)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const char *machine = census->responses[i].machine;
+
+		if (!is_silent(&census->responses[i]) || !strv_contains(volume->standbys, machine))
+			continue;
+		problem_add(problems, PROBLEM_STANDBY_UNREACHABLE,
+			    OBJECT_OF(head->ns, volume->name, machine),
+			    next_step_new("%s, or run `ployzctl volume standby %s/%s --on "
+					  "MACHINE` for another machine",
+					  census->responses[i].presence == PRESENCE_SILENT
+						  ? "restore the requests to it"
+						  : "start it",
+					  head->ns, volume->name),
+			    "the standby of volume %s/%s cannot be used: machine %s or its engine "
+			    "does not answer",
+			    head->ns, volume->name, machine);
+	}
+}
+
+static bool lacks_image(const struct census *census, const char *machine, const char *digest)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct agent_listed *listed = census->responses[i].listed;
+
+		if (!listed || !streq(census->responses[i].machine, machine))
+			continue;
+		for (size_t j = 0; j < listed->n_images; j++)
+			if (streq(listed->images[j].image, digest))
+				return !listed->images[j].digest;
+	}
+	return false;
+}
+
+static void check_images(const struct census *census, const struct head *head,
+			 const struct head_volume *volume, const char *machine,
+			 struct problem_list *problems)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+
+		if (descent_needs_image(head, service, machine) == volume &&
+		    lacks_image(census, machine, service->digest))
+			problem_add(problems, PROBLEM_STANDBY_LACKS_IMAGE,
+				    OBJECT_OF(head->ns, service->name, machine),
+				    next_step_new("run `ployzctl volume standby %s/%s --on %s`",
+						  head->ns, volume->name, machine),
+				    "machine %s has a standby of volume %s/%s, but not the image "
+				    "of service %s",
+				    machine, head->ns, volume->name, service->name);
+	}
+}
+
+static void check_descent(const struct head_volume *volume, const struct standby *standby,
+			  struct problem_list *problems)
+{
+	const struct volume_copy *copy = standby->copy;
+	enum descent descent = descent_of(volume, copy);
+	_cleanup_free_ char *step = descent_snapshot_step(copy, standby->machine);
+
+	if (descent != DESCENT_ANCESTOR)
+		problem_add(problems, PROBLEM_STANDBY_UNRELATED,
+			    OBJECT_OF(copy->ns, copy->volume, standby->machine),
+			    next_step_new("%s", step), "a standby of volume %s/%s on machine %s %s",
+			    copy->ns, copy->volume, standby->machine, descent_text(descent));
+}
+
+/* Returns a member whose standbys are not known, or NULL. */
+static const struct response *unobserved(const struct census *census)
+{
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (census->responses[i].contact < CONTACT_FACTS)
+			return &census->responses[i];
+	return NULL;
+}
+
+/* The record lacks the machine of a standby that an earlier version has made. */
+static void check_guarded(const struct census *census, const struct head *head,
+			  const struct head_volume *volume, struct problem_list *problems)
+{
+	const struct response *response = unobserved(census);
+	const char *ns = head->ns;
+
+	check_machines(census, head, volume, problems);
+	if (shortfall_standby(census, ns, volume))
+		return;
+	/* That schedule makes a standby again when there is a second machine. */
+	if (census->n_responses == 1 && census->timetable &&
+	    coverage_schedule(census->timetable, NULL, NULL))
+		return;
+	if (!response)
+		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
+			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`, or to "
+					  "do without one `ployzctl volume rm %s/%s standby --yes`",
+					  ns, volume->name, ns, volume->name),
+			    "volume %s/%s no longer has a standby on another machine", ns,
+			    volume->name);
+	else if (is_silent(response) && !volume->standbys &&
+		 !streq(response->machine, volume->machine))
+		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
+			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`", ns,
+					  volume->name),
+			    "volume %s/%s has no standby on a machine that answers", ns,
+			    volume->name);
+}
+
+static void check_ahead(const struct head_volume *volume, const struct standby *marked,
+			struct problem_list *problems)
+{
+	const struct volume_copy *copy = marked->copy;
+	_cleanup_free_ char *step =
+		descent_ahead_step(copy->ns, volume, marked->machine, copy->generation);
+
+	if (descent_has_succeeded(volume, copy))
+		problem_add(problems, PROBLEM_VOLUME_BEHIND,
+			    OBJECT_OF(copy->ns, copy->volume, marked->machine),
+			    next_step_new("%s", step),
+			    "volume %s/%s is recorded on machine %s, but machine %s has a newer "
+			    "copy, whose record the store has lost",
+			    copy->ns, copy->volume, volume->machine, marked->machine);
+}
+
+/* An open deploy may be changing the copies. */
+static void check_copy(const struct census *census, const struct standby *standby,
+		       struct problem_list *problems)
+{
+	const struct volume_copy *copy = standby->copy;
+	const struct head_volume *volume = shortfall_record(census, copy);
+	const struct head *head = volume ? snapshot_head(census->snapshot, copy->ns)->head : NULL;
+
+	if (!volume || head->open || volume->mode == VOLUME_SHARED)
+		return;
+	/* A volume that was shared has a record for each machine. */
+	if (head_volume(head, copy->volume, standby->machine))
+		volume = head_volume(head, copy->volume, standby->machine);
+	if (copy->capture && !descent_is_standby(volume, copy))
+		check_descent(volume, standby, problems);
+	else if (copy->capture)
+		check_images(census, head, volume, standby->machine, problems);
+	else if (!streq(volume->machine, standby->machine) ||
+		 volume->generation != copy->generation)
+		check_ahead(volume, standby, problems);
+	else if (copy->guarded)
+		check_guarded(census, head, volume, problems);
+}
+
+/* Returns the volume's copy with its marks, or NULL if it has no mark of any kind. */
+static const struct volume_copy *marked_copy(const struct census *census, const char *ns,
+					     const struct head_volume *volume)
+{
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct volume_copy *copy = census->standbys[i].copy;
+
+		if (copy->generation == volume->generation && streq(copy->ns, ns) &&
+		    streq(copy->volume, volume->name) &&
+		    streq(census->standbys[i].machine, volume->machine))
+			return copy;
+	}
+	return NULL;
+}
+
+/* The marks may have been read before the capture of a deploy that has not ended in the head. If
+ * that capture is not recent, the store has gone back in time too. */
+static bool has_ended(const struct head *head, int64_t epoch, uint64_t taken_usec)
+{
+	if (head->open)
+		return epoch < head->epoch;
+	return epoch <= head->epoch || taken_usec + RECENT_USEC < time_now_usec();
+}
+
+/* A missing copy has no marks either, and an older agentd reports none. */
+static bool shows_marks(const struct census *census, const char *ns,
+			const struct head_volume *volume)
+{
+	const struct response *response = shortfall_response(census, volume->machine);
+	const struct machine_facts *facts =
+		snapshot_machine_facts(census->snapshot, volume->machine);
+
+	if (response && response->copies &&
+	    !volume_copy_is_complete(
+		    volume_listed_find(response->copies, ns, volume->name, volume->generation)))
+		return false;
+	return strv_contains(census->reporters, volume->machine) && facts &&
+	       strv_contains(facts->features, feature_name(FEATURE_FAILOVER));
+}
+
+static void check_rewind(const struct census *census, const struct head *head,
+			 const struct head_volume *volume, struct problem_list *problems)
+{
+	const struct volume_copy unmarked = { .ns = head->ns,
+					      .volume = volume->name,
+					      .generation = volume->generation };
+	const struct volume_copy *live = marked_copy(census, head->ns, volume) ?: &unmarked;
+	struct rewind found = { .backup = rewind_lacked_backup(volume, live, census->offsite) };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (live->state != COPY_LIVE || volume->mode == VOLUME_SHARED ||
+	    !shows_marks(census, head->ns, volume))
+		return;
+	if (found.backup &&
+	    !has_ended(head, found.backup->epoch, (uint64_t)found.backup->at_s * 1000000))
+		found.backup = NULL;
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct standby *standby = &census->standbys[i];
+		const struct capture *capture = standby->copy->capture;
+		uint64_t taken_usec = 0;
+
+		if (capture && time_parse(capture->taken, &taken_usec) == 0 &&
+		    has_ended(head, descent_epoch(standby->copy), taken_usec))
+			rewind_add(&found, volume, live, standby->machine, standby->copy);
+	}
+	if (rewind_check(&found, head->ns, volume, &failure) < 0)
+		problem_add_failure(problems, PROBLEM_VOLUME_REWOUND,
+				    OBJECT_OF(head->ns, volume->name), &failure);
+}
+
+void shortfall_standbys(const struct census *census, struct problem_list *problems)
+{
+	for (size_t i = 0; i < census->n_standbys; i++)
+		check_copy(census, &census->standbys[i], problems);
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_volumes; j++)
+			check_rewind(census, head, &head->volumes[j], problems);
+	}
+}

@@ -1,0 +1,104 @@
+/* Looks up what a census knows about a machine or an instance (pure). */
+#include "ployzctl/client/workload/census.h"
+
+#include "lib/model/rules/fallback.h"
+
+bool shortfall_covers(const struct census *census, const char *ns)
+{
+	return !census->ns || streq(census->ns, ns);
+}
+
+const struct response *shortfall_response(const struct census *census, const char *machine)
+{
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (streq(census->responses[i].machine, machine))
+			return &census->responses[i];
+	return NULL;
+}
+
+static const struct instance *listed_instance(const struct agent_listed *listed, const char *id)
+{
+	const struct instances all = { .instances = listed->instances,
+				       .n_instances = listed->n_instances };
+
+	return instances_find(&all, id);
+}
+
+static struct slot_state reported(const struct instance *instance)
+{
+	return (struct slot_state){
+		.label = instance_label(instance),
+		.reason = instance->reason,
+		.last = instance,
+		.ready = instance->state == INSTANCE_READY,
+		.ended = instance->state == INSTANCE_GONE || instance->state == INSTANCE_FAILED,
+	};
+}
+
+static struct slot_state gone(const char *reason)
+{
+	return (struct slot_state){ .label = instance_state_label(INSTANCE_GONE),
+				    .reason = reason,
+				    .ended = true };
+}
+
+struct slot_state shortfall_state(const struct census *census, const char *machine,
+				  const char *instance)
+{
+	static const char *const reasons[] = {
+		[CONTACT_SILENT] = "its machine's agentd does not answer",
+		[CONTACT_CUT_OFF] = "its machine cannot be asked without the store",
+		[CONTACT_NO_ENGINE] = "its machine's container engine does not answer",
+	};
+	const struct response *response = shortfall_response(census, machine);
+	const struct instance *fact = snapshot_instance(census->snapshot, machine, instance);
+	const struct instance *seen =
+		response && response->listed ? listed_instance(response->listed, instance) : NULL;
+
+	if (!response)
+		return gone("its machine was removed");
+	if (seen)
+		return reported(seen);
+	if (response->contact < CONTACT_FACTS)
+		return (struct slot_state){ .label = STATE_UNKNOWN,
+					    .reason = reasons[response->contact],
+					    .last = fact,
+					    .unknown = true };
+	/* The engine does not list a removed container, but the last fact records how it ended. */
+	if (fact && (response->contact == CONTACT_FACTS || reported(fact).ended))
+		return reported(fact);
+	return gone("its container no longer exists");
+}
+
+const struct service *shortfall_spec(const struct census *census, const struct head *head,
+				     const struct head_service *service)
+{
+	const struct release *release = map_get(&census->releases, head->ns);
+
+	return release && release->manifest ? manifest_service(release->manifest, service->name)
+					    : NULL;
+}
+
+/* The second text is that of curl and wget with a time limit of their own. */
+bool shortfall_is_slow(const struct instance *instance)
+{
+	return instance && instance->unhealthy && instance->reason &&
+	       (strstr(instance->reason, REASON_NO_ANSWER) ||
+		strstr(instance->reason, "timed out"));
+}
+
+char *shortfall_scale_step(const struct census *census, const struct head *head,
+			   const struct head_service *service)
+{
+	const struct service *spec = shortfall_spec(census, head, service);
+	bool fixed = spec &&
+		     (spec->replicas == REPLICAS_GLOBAL || spec->n_publish || spec->host_network);
+
+	for (size_t i = 0; spec && i < spec->n_mounts; i++)
+		fixed |= spec->mounts[i].volume != NULL;
+	if (fixed)
+		return xasprintf("run `ployzctl top %s`, and give the service more workers or CPU",
+				 head->ns);
+	return xasprintf("run `ployzctl scale %s/%s=%zu`", head->ns, service->name,
+			 2 * service->n_slots);
+}

@@ -1,0 +1,612 @@
+/* Compares what the manifests ask for with what the machines run, and describes each shortfall and
+ * its next step (pure). */
+#include "lib/model/rules/domain.h"
+#include "lib/model/rules/salvage.h"
+#include "ployzctl/client/workload/census.h"
+
+#define REDEPLOY "`ployzctl rollback %s --to %lld` (the current revision)"
+
+/* One service of one namespace. */
+struct service_case {
+	const struct census *census;
+	const struct head *head;
+	const struct head_service *service;
+	const struct service *spec; /* NULL: the manifest is not available */
+};
+
+static struct service_case service_of(const struct census *census, const struct head *head,
+				      const struct head_service *service)
+{
+	return (struct service_case){ census, head, service,
+				      shortfall_spec(census, head, service) };
+}
+
+/* --- machines */
+
+static bool is_among(const char *value, char *const *wanted)
+{
+	return !wanted || !*wanted || (value && strv_contains(wanted, value));
+}
+
+static bool has_labels(const struct census *census, const struct member *member,
+		       const struct pairs *wanted)
+{
+	const struct machine_facts *facts = snapshot_machine_facts(census->snapshot, member->id);
+	const struct agent_listed *listed = shortfall_response(census, member->id)->listed;
+	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
+
+	for (size_t i = 0; i < wanted->count; i++) {
+		const char *value = pairs_get(&member->labels, wanted->items[i].key);
+
+		if (!value && streq(wanted->items[i].key, "arch"))
+			value = arch;
+		if (!streq(value, wanted->items[i].value))
+			return false;
+	}
+	return true;
+}
+
+bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name)
+{
+	for (size_t i = 0; i < snapshot->n_regions; i++)
+		if (streq(snapshot->regions[i]->name, name))
+			return domain_is_closed(snapshot->regions[i]);
+	return false;
+}
+
+/* Whether a machine answers, and its state and `placement` admit the service. Only a plan can tell
+ * whether the machine also has room. */
+static bool is_eligible(const struct service_case *s, const struct response *response)
+{
+	static const struct placement anywhere;
+	const struct placement *placement = s->spec ? &s->spec->placement : &anywhere;
+	const struct member *member = snapshot_member(s->census->snapshot, response->machine);
+
+	return response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
+	       !shortfall_region_is_closed(s->census->snapshot, member->region) &&
+	       (is_among(member->id, placement->machines) ||
+		is_among(member_name(member), placement->machines)) &&
+	       is_among(member->region, placement->regions) &&
+	       is_among(member->zone, placement->zones) &&
+	       has_labels(s->census, member, &placement->labels);
+}
+
+static size_t slots_on(const struct head_service *service, const char *machine)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < service->n_slots; i++)
+		count += streq(service->slots[i].machine, machine);
+	return count;
+}
+
+/* Whether the service could run on a machine other than `machine`. */
+static bool has_alternative(const struct service_case *s, const char *machine)
+{
+	for (size_t i = 0; i < s->census->n_responses; i++)
+		if (!streq(s->census->responses[i].machine, machine) &&
+		    is_eligible(s, &s->census->responses[i]))
+			return true;
+	return false;
+}
+
+/* --- volumes */
+
+/* Returns the first volume that the service mounts, or NULL. If `binding` is set, only volumes that
+ * exist on a single machine count. */
+static const struct head_volume *mounted_volume(const struct service_case *s, bool binding)
+{
+	for (size_t i = 0; s->spec && i < s->spec->n_mounts; i++) {
+		const char *name = s->spec->mounts[i].volume;
+		const struct head_volume *volume = name ? head_volume(s->head, name, NULL) : NULL;
+
+		if (volume && !(binding && volume->mode == VOLUME_SHARED))
+			return volume;
+	}
+	return NULL;
+}
+
+/* Whether no member holds the volume's data, so that no deploy can mount the volume. Beside a
+ * committed volume, an uncommitted one lacks the data. */
+static bool is_lost(const struct census *census, const struct head *head, const char *name)
+{
+	const struct head_volume *first = head_volume(head, name, NULL), *volume;
+
+	for (size_t i = 0; first && (volume = head_volume_at(head, i)); i++)
+		if (streq(volume->name, name) && shortfall_response(census, volume->machine) &&
+		    (first->uncommitted || !volume->uncommitted))
+			return false;
+	return first && first->mode != VOLUME_SHARED;
+}
+
+static bool mounts(const struct service *spec, const char *volume)
+{
+	return spec && service_mounts(spec, volume);
+}
+
+static char *continuation(const struct service_case *s, const struct head_volume *volume)
+{
+	return shortfall_offer(s->census, s->head, volume, NULL);
+}
+
+static void add_lost_volume(const struct census *census, const struct head *head,
+			    const struct head_volume *volume, struct problem_list *problems)
+{
+	_cleanup_(strbuf_clear) struct strbuf users = STRBUF_INIT;
+	bool complete;
+	_cleanup_free_ char *offer = shortfall_offer(census, head, volume, &complete);
+
+	for (size_t i = 0; i < head->n_services; i++)
+		if (mounts(service_of(census, head, &head->services[i]).spec, volume->name))
+			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
+				      head->services[i].name);
+	if (!offer && !complete)
+		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
+	if (offer) {
+		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
+			    next_step_new("%s", offer),
+			    "volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
+			    users.size ? users.text : "", volume->machine);
+		return;
+	}
+	problem_add(
+		problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
+		next_step_new(
+			"`ployzctl volume show %s/%s` lists other copies, and how to adopt one; to "
+			"give up the lost one, run `ployzctl volume rm %s/%s --on %s --yes`; %s",
+			head->ns, volume->name, head->ns, volume->name, volume->machine,
+			users.size ? "then deploy the namespace again"
+				   : "until then no deploy can mount it"),
+		"volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
+		users.size ? users.text : "", volume->machine);
+}
+
+static const struct head_volume *lost_mount(const struct service_case *s)
+{
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(s->head, i)); i++)
+		if (mounts(s->spec, volume->name) && is_lost(s->census, s->head, volume->name))
+			return volume;
+	return NULL;
+}
+
+/* Returns a volume of the service whose machine has listed its copies without that one, or NULL. */
+static const struct head_volume *missing_mount(const struct service_case *s)
+{
+	for (size_t i = 0; i < s->head->n_volumes; i++) {
+		const struct head_volume *volume = &s->head->volumes[i];
+		const struct response *response = shortfall_response(s->census, volume->machine);
+
+		if (mounts(s->spec, volume->name) && volume->mode != VOLUME_SHARED && response &&
+		    response->copies && !s->head->open &&
+		    !volume_copy_is_complete(volume_listed_find(response->copies, s->head->ns,
+								volume->name, volume->generation)))
+			return volume;
+	}
+	return NULL;
+}
+
+/* --- next steps */
+
+static bool is_global(const struct service_case *s)
+{
+	return s->spec && s->spec->replicas == REPLICAS_GLOBAL;
+}
+
+static char *unobserved_step(const struct service_case *s, const struct response *response)
+{
+	const struct head_volume *volume = mounted_volume(s, true);
+	const char *machine = response->machine;
+	_cleanup_free_ char *start =
+		response->contact == CONTACT_NO_ENGINE
+			? xasprintf("start the container engine on machine %s", machine)
+			: xasprintf("start machine %s or its agentd", machine);
+	_cleanup_free_ char *standby = volume ? continuation(s, volume) : NULL;
+
+	if (strv_contains(s->census->narrow, machine))
+		return xasprintf("correct the MTU of the path to machine %s first", machine);
+	if (response->presence == PRESENCE_SILENT)
+		return xasprintf("restore the requests to machine %s first", machine);
+	if (standby && response->presence == PRESENCE_ANSWERS)
+		return xasprintf("%s; to use another copy of volume %s/%s instead, turn that "
+				 "machine off, and run `ployzctl doctor` again",
+				 start, s->head->ns, volume->name);
+	if (standby)
+		return xasprintf("%s; if it is dead, %s", start, standby);
+	if (volume)
+		return xasprintf("%s: the service cannot run elsewhere, because volume %s/%s is "
+				 "there",
+				 start, s->head->ns, volume->name);
+	if (!has_alternative(s, machine))
+		return steal(start);
+	if (response->presence != PRESENCE_ANSWERS && !is_global(s) &&
+	    snapshot_all_have(s->census->snapshot, FEATURE_FAILOVER))
+		return xasprintf("%s; if it is dead, run `ployzctl failover %s`", start, machine);
+	return xasprintf("%s, or run `ployzctl machine drain %s` to %s the instance", start,
+			 machine, is_global(s) ? "give up" : "replace");
+}
+
+bool shortfall_is_healable(const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (!service->mounts[i].tmpfs &&
+		    (service->mounts[i].volume || !service->mounts[i].readonly))
+			return false;
+	return service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
+}
+
+static void add_remedy(const struct service_case *s, const char *machine, struct remedies *ret)
+{
+	if (mounted_volume(s, false) || !has_alternative(s, machine))
+		return;
+	if (s->spec && shortfall_is_healable(s->spec) &&
+	    snapshot_all_have(s->census->snapshot, FEATURE_SCHEDULES))
+		ret->heal = true;
+	else
+		ret->drain = true;
+}
+
+struct remedies shortfall_remedies(const struct census *census, const char *machine)
+{
+	struct remedies remedies = { .data = shortfall_offers(census, machine) };
+
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_services; j++) {
+			const struct service_case s = service_of(census, head, &head->services[j]);
+
+			if (slots_on(s.service, machine))
+				add_remedy(&s, machine, &remedies);
+		}
+	}
+	return remedies;
+}
+
+/* `restart` needs every slot's machine to answer, and its feature on all members. */
+static bool may_restart(const struct service_case *s)
+{
+	for (size_t i = 0; i < s->service->n_slots; i++) {
+		const struct response *response =
+			shortfall_response(s->census, s->service->slots[i].machine);
+
+		if (!response || response->contact < CONTACT_FACTS)
+			return false;
+	}
+	return snapshot_all_have(s->census->snapshot, FEATURE_DAILY);
+}
+
+/* Returns the command that replaces an instance that has ended. Redeploying the revision also does
+ * that, and can use another machine. */
+static char *replacement(const struct service_case *s)
+{
+	if (may_restart(s))
+		return xasprintf("`ployzctl restart %s/%s`", s->head->ns, s->service->name);
+	return xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
+}
+
+static char *unhealthy_step(const struct service_case *s, const struct instance *instance)
+{
+	const struct head_checks *checks = s->service->checks;
+	struct strbuf step = STRBUF_INIT;
+
+	strbuf_printf(&step, "run `ployzctl logs %s/%s`", s->head->ns, s->service->name);
+	if (may_restart(s))
+		strbuf_printf(&step, ", and `ployzctl restart %s/%s` if the process hangs",
+			      s->head->ns, s->service->name);
+	if (checks && checks->restart_after) {
+		_cleanup_free_ char *limit = duration_human(checks->restart_after);
+
+		strbuf_printf(&step,
+			      "; `ready.restart_after` restarts it after %s of failed probes",
+			      limit);
+	} else if (snapshot_all_have(s->census->snapshot, FEATURE_HEALTH) &&
+		   !(s->spec && s->spec->restart == RESTART_NO)) {
+		strbuf_puts(&step, "; to restart it automatically, set `ready.restart_after` (in a "
+				   "Compose file, `x-ployz: {ready: {restart_after: 1m}}`)");
+	}
+	if (shortfall_is_slow(instance)) {
+		_cleanup_free_ char *scale = shortfall_scale_step(s->census, s->head, s->service);
+
+		strbuf_printf(&step, "; if it is only overloaded, %s instead", scale);
+	}
+	return step.text;
+}
+
+/* A removed container has no logs. */
+static char *next_step(const struct service_case *s, const struct slot *slot,
+		       const struct slot_state *state)
+{
+	const struct response *response = shortfall_response(s->census, slot->machine);
+	const struct head_volume *lost = lost_mount(s);
+	const char *ns = s->head->ns;
+	_cleanup_free_ char *command = replacement(s);
+	const struct head_volume *unusable = lost ?: missing_mount(s);
+	char *offer = unusable ? continuation(s, unusable)
+			       : shortfall_offer_removed(s->census, s->head, s->service);
+
+	if (offer)
+		return offer;
+	if (lost)
+		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
+	if (state->unknown)
+		return unobserved_step(s, response);
+	if (!state->ended && state->last && state->last->unhealthy)
+		return unhealthy_step(s, state->last);
+	if (!state->ended)
+		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
+	if (state->last && state->last->state == INSTANCE_FAILED && !state->last->lost)
+		return xasprintf("run `ployzctl logs %s/%s`, then %s to replace the instance", ns,
+				 s->service->name, command);
+	if (!response && !has_alternative(s, slot->machine))
+		return xasprintf("add a machine that the service may use, or change its "
+				 "`placement`; then deploy namespace %s again",
+				 ns);
+	return xasprintf("run %s to %s the instance", command,
+			 !response && is_global(s) ? "give up" : "replace");
+}
+
+/* --- shortfalls */
+
+/* The machines answer after the head was read. Meanwhile the open deploy may have committed, and
+ * begun to remove an instance that was ready. */
+static bool is_being_replaced(const struct service_case *s, const struct instance *fact,
+			      const struct slot_state *state)
+{
+	return s->head->open && fact && fact->state == INSTANCE_READY && !state->unknown &&
+	       (!state->last || state->last->state == INSTANCE_DRAINING ||
+		state->last->state == INSTANCE_STOPPED || state->last->state == INSTANCE_GONE);
+}
+
+/* Whether the process keeps ending and is started again. The instance is ready in between. */
+static bool is_restarting(const struct slot_state *state)
+{
+	return state->last && !state->unknown && !state->ended && !state->last->finished &&
+	       state->last->recent_exits >= INSTANCE_LOOP_EXITS;
+}
+
+static void add_restarting(const struct service_case *s, const struct slot *slot,
+			   const struct instance *instance, struct problem_list *problems)
+{
+	problem_add(
+		problems, PROBLEM_INSTANCE_RESTARTING, OBJECT_OF(slot->instance),
+		next_step_new("run `ployzctl logs %s/%s`", s->head->ns, s->service->name),
+		"instance %s of %s/%s on machine %s restarts repeatedly (%lld exits in a row)%s%s",
+		slot->instance, s->head->ns, s->service->name, slot->machine,
+		(long long)instance->recent_exits, instance->ended ? ": the last time, " : "",
+		instance->ended ?: "");
+}
+
+/* Returns whether the slot's instance is ready. An unreachable store is one problem, and is not
+ * repeated for each instance that it hides. */
+static bool check_slot(const struct service_case *s, const struct slot *slot,
+		       struct problem_list *problems)
+{
+	const struct slot_state state = shortfall_state(s->census, slot->machine, slot->instance);
+	const struct response *response = shortfall_response(s->census, slot->machine);
+	const struct instance *fact =
+		snapshot_instance(s->census->snapshot, slot->machine, slot->instance);
+	_cleanup_free_ char *next = NULL;
+	struct problem *problem;
+
+	if (state.ready && is_restarting(&state))
+		add_restarting(s, slot, state.last, problems);
+	if (state.ready || is_being_replaced(s, fact, &state) ||
+	    (response && response->contact == CONTACT_CUT_OFF))
+		return state.ready;
+	next = next_step(s, slot, &state);
+	/* The start of a loop is not recorded, and the time of its last exit must not pass for it.
+	 */
+	if (is_restarting(&state)) {
+		problem_add(
+			problems, PROBLEM_INSTANCE_RESTARTING, OBJECT_OF(slot->instance),
+			next_step_new("%s", next),
+			"instance %s of %s/%s on machine %s restarts repeatedly (%lld exits in a "
+			"row), and is %s%s%s",
+			slot->instance, s->head->ns, s->service->name, slot->machine,
+			(long long)state.last->recent_exits, state.label, state.reason ? ": " : "",
+			state.reason ?: "");
+		return false;
+	}
+	problem = problem_add(problems, PROBLEM_INSTANCE_NOT_READY, OBJECT_OF(slot->instance),
+			      next_step_new("%s", next),
+			      "instance %s of %s/%s on machine %s %s%s%s", slot->instance,
+			      s->head->ns, s->service->name, slot->machine, state.label,
+			      state.reason ? ": " : "", state.reason ? state.reason : "");
+	if (fact && streq(instance_state_label(fact->state), state.label))
+		problem_date(problem, fact->since);
+	return false;
+}
+
+/* Returns the number of eligible machines on which a global service has no slot. */
+static size_t check_global(const struct service_case *s, struct problem_list *problems)
+{
+	_cleanup_free_ char *command =
+		snapshot_all_have(s->census->snapshot, FEATURE_HEALTH)
+			? xstrdup("`ployzctl heal`")
+			: xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
+	size_t missing = 0;
+
+	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_responses; i++) {
+		const struct response *response = &s->census->responses[i];
+
+		if (!is_eligible(s, response) || slots_on(s->service, response->machine))
+			continue;
+		missing++;
+		problem_add(problems, PROBLEM_REPLICAS_MISSING,
+			    OBJECT_OF(s->head->ns, s->service->name, response->machine),
+			    next_step_new(
+				    "run %s to start one, or to see why the machine cannot take it",
+				    command),
+			    "global service %s/%s has no instance on machine %s", s->head->ns,
+			    s->service->name, response->machine);
+	}
+	return missing;
+}
+
+bool shortfall_lacks_global(const struct census *census, const struct head *head)
+{
+	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
+
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct service_case s = service_of(census, head, &head->services[i]);
+
+		if (is_global(&s) && check_global(&s, &discarded))
+			return true;
+	}
+	return false;
+}
+
+struct tally shortfall_service(const struct census *census, const struct head *head,
+			       const struct head_service *service, struct problem_list *problems)
+{
+	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
+	const struct service_case s = service_of(census, head, service);
+	struct tally tally = { .wanted = service->n_slots };
+
+	if (!problems)
+		problems = &discarded;
+	for (size_t i = 0; i < service->n_slots; i++)
+		tally.ready += check_slot(&s, &service->slots[i], problems);
+	if (is_global(&s)) {
+		tally.wanted += check_global(&s, problems);
+	} else if (s.spec && (size_t)s.spec->replicas > service->n_slots) {
+		tally.wanted = (size_t)s.spec->replicas;
+		problem_add(problems, PROBLEM_REPLICAS_MISSING, OBJECT_OF(head->ns, service->name),
+			    next_step_new("run " REDEPLOY " to start the others", head->ns,
+					  (long long)head->revision),
+			    "service %s/%s has only %zu of %zu replicas", head->ns, service->name,
+			    service->n_slots, tally.wanted);
+	}
+	return tally;
+}
+
+struct tally shortfall_namespace(const struct census *census, const struct head *head,
+				 struct problem_list *problems)
+{
+	const struct head_volume *volume;
+	struct tally sum = { 0, 0 };
+
+	for (size_t i = 0; problems && (volume = head_volume_at(head, i)); i++)
+		if (volume == head_volume(head, volume->name, NULL) &&
+		    is_lost(census, head, volume->name))
+			add_lost_volume(census, head, volume, problems);
+	for (size_t i = 0; i < head->n_services; i++) {
+		struct tally tally = shortfall_service(census, head, &head->services[i], problems);
+
+		sum.ready += tally.ready;
+		sum.wanted += tally.wanted;
+	}
+	return sum;
+}
+
+void shortfall_problems(const struct census *census, struct problem_list *problems)
+{
+	problem_list_extend(problems, &census->unread);
+	for (size_t i = 0; i < census->snapshot->n_heads; i++)
+		if (shortfall_covers(census, census->snapshot->heads[i].head->ns))
+			shortfall_namespace(census, census->snapshot->heads[i].head, problems);
+	shortfall_standbys(census, problems);
+}
+
+/* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */
+static void check_crowding(const struct service_case *s, struct problem_list *notes)
+{
+	const struct head_service *service = s->service;
+	const char *machine = service->n_slots > 1 ? service->slots[0].machine : NULL;
+	const struct response *response = machine ? shortfall_response(s->census, machine) : NULL;
+
+	if (response && response->contact >= CONTACT_FACTS && s->spec &&
+	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
+	    has_alternative(s, machine))
+		problem_add(notes, PROBLEM_REPLICAS_CROWDED,
+			    OBJECT_OF(s->head->ns, s->service->name),
+			    next_step_new("run `ployzctl rebalance %s`", s->head->ns),
+			    "all %zu replicas of %s/%s are on machine %s, although other machines "
+			    "are free",
+			    service->n_slots, s->head->ns, service->name, machine);
+}
+
+static size_t load_of(const struct snapshot *snapshot, const char *machine)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		count += head_instances_on(snapshot->heads[i].head, machine);
+	return count;
+}
+
+/* Whether one move within a region would spread the service better, or else the load. */
+static bool is_emptier(const struct service_case *s, const char *to, const char *from)
+{
+	const struct snapshot *snapshot = s->census->snapshot;
+	const struct member *source = snapshot_member(snapshot, from);
+	const size_t there = slots_on(s->service, to) + 1, here = slots_on(s->service, from);
+
+	if (!source || !streq(source->region, snapshot_member(snapshot, to)->region))
+		return false;
+	return there < here ||
+	       (there == here && load_of(snapshot, to) + 1 < load_of(snapshot, from));
+}
+
+static void check_healed(const struct service_case *s, struct problem_list *notes)
+{
+	if (!streq(s->head->verb, "heal") || !s->spec || !shortfall_is_healable(s->spec))
+		return;
+	for (size_t i = 0; i < s->service->n_slots; i++)
+		for (size_t j = 0; j < s->census->n_responses; j++) {
+			const struct response *response = &s->census->responses[j];
+			const struct slot *slot = &s->service->slots[i];
+
+			if (!streq(slot->deploy, s->head->deploy) || !is_eligible(s, response) ||
+			    !is_emptier(s, response->machine, slot->machine))
+				continue;
+			problem_add(notes, PROBLEM_REPLICAS_CROWDED,
+				    OBJECT_OF(s->head->ns, s->service->name),
+				    next_step_new("run `ployzctl rebalance %s`", s->head->ns),
+				    "`heal` has moved a replica of %s/%s to machine %s, and "
+				    "machine %s now has fewer",
+				    s->head->ns, s->service->name, slot->machine,
+				    response->machine);
+			return;
+		}
+}
+
+void shortfall_crowding(const struct census *census, struct problem_list *notes)
+{
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_services; j++) {
+			const struct service_case s = service_of(census, head, &head->services[j]);
+
+			check_crowding(&s, notes);
+			check_healed(&s, notes);
+		}
+	}
+}
+
+void shortfall_json(const struct census *census, const struct head *head, json_t *list)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		struct tally tally = shortfall_service(census, head, &head->services[i], NULL);
+
+		json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:I}", "namespace", head->ns,
+						      "service", head->services[i].name, "ready",
+						      (json_int_t)tally.ready, "wanted",
+						      (json_int_t)tally.wanted));
+	}
+}
+
+void shortfall_annotate(const struct census *census, const struct head *head, json_t *json)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
+	json_t *list = json_array();
+
+	shortfall_json(census, head, list);
+	json_object_set_new(json, "readiness", list);
+	problem_list_extend(&problems, &census->unread);
+	shortfall_namespace(census, head, &problems);
+	json_object_update_new(json, codec_encode(&problem_list_schema, &problems));
+}

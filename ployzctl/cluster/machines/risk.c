@@ -1,0 +1,155 @@
+/* `ployzctl risk`: shows what the loss of machines would cost, and how to recover from it. */
+#include "ployzctl/client/gateway/hosts.h"
+#include "ployzctl/cluster/machines/risk.h"
+
+struct risk_options {
+	char *zone, *region;
+	bool all;
+};
+static const struct config_row rows[] = {
+	{ "zone", CONFIG_STRING, offsetof(struct risk_options, zone), NULL, "ZONE",
+	  "lose all machines of this zone", 0, 0 },
+	{ "region", CONFIG_STRING, offsetof(struct risk_options, region), NULL, "REGION",
+	  "lose all machines of this region", 0, 0 },
+	{ "all", CONFIG_BOOL, offsetof(struct risk_options, all), NULL, NULL, "lose all machines",
+	  0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_risk = { rows, sizeof(struct risk_options), NULL };
+
+static bool is_chosen(const struct risk_options *options, const struct member *member)
+{
+	return member_takes_part(member) &&
+	       (!options->zone || streq(member->zone, options->zone)) &&
+	       (!options->region || streq(member->region, options->region));
+}
+
+/* Sets *ret to the ids of the lost machines. Returns 0, or an exit code after printing an error. */
+static int choose(struct ployzctl *ctl, const struct command *command, char ***ret)
+{
+	const struct risk_options *options = command->options;
+	const char *word = command->words[0];
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (word) {
+		const struct member *member = snapshot_member(snapshot, word);
+
+		if (!member)
+			return machine_unknown(word);
+		strv_push(ret, xstrdup(member->id));
+		return 0;
+	}
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (is_chosen(options, snapshot->members[i]))
+			strv_push(ret, xstrdup(snapshot->members[i]->id));
+	if (*ret)
+		return 0;
+	return session_refuse(FAILURE_NOT_FOUND,
+			      "run `ployzctl machine ls` for the zones and regions",
+			      "cannot plan the loss: no machine is in that %s",
+			      options->zone ? "zone" : "region");
+}
+
+static void print_caveats(const struct risk *risk, char *const *lost)
+{
+	for (char **machine = risk->silent; machine && *machine; machine++)
+		if (!strv_contains(lost, *machine))
+			terminal_line(stderr,
+				      "warning: machine %s does not answer now, so no plan uses it "
+				      "or its copies",
+				      *machine);
+	if (risk->measuring)
+		terminal_line(stderr,
+			      "warning: some volumes are still being measured, so a disk may have "
+			      "less room than planned; run the command again later");
+	for (size_t i = 0; i < risk->found.n_problems; i++) {
+		_cleanup_free_ char *text = problem_text(&risk->found.problems[i]);
+
+		terminal_line(stderr, "warning: %s", text);
+	}
+}
+
+static void print_risk(const struct risk *risk, char *const *lost)
+{
+	_cleanup_free_ char *names = lost ? machines_phrase(lost) : NULL;
+
+	if (lost && risk->n_losses) {
+		terminal_line(stdout, "if %s %s lost now:", names, lost[1] ? "are" : "is");
+		risk_print_loss(stdout, risk->losses);
+	} else {
+		risk_print_table(risk);
+	}
+	print_caveats(risk, lost);
+}
+
+/* The loss may have happened already, and have taken the quorum. */
+static int check_cluster(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (features_check(ctl, FEATURE_RECOVERY, "run `risk`", &failure) == 0)
+		return 0;
+	if (failure.code == FAILURE_NO_QUORUM)
+		return session_refuse(FAILURE_NO_QUORUM,
+				      "retry in 10 s; if most of the stores are off and will not "
+				      "return, run `ployzctl failover MACHINE...`",
+				      "%s", failure.message);
+	return await_report(ctl, &failure);
+}
+
+int verb_risk(struct ployzctl *ctl, const struct command *command)
+{
+	const struct risk_options *options = command->options;
+	const int choices =
+		(command->words[0] != NULL) + (options->zone || options->region) + options->all;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **lost = NULL;
+	_cleanup_(risk_freep) struct risk *risk = NULL;
+	int code = 0;
+
+	if (choices > 1)
+		return session_refuse(
+			FAILURE_INVALID, "give a machine, a zone or region, or --all",
+			"cannot plan the loss: the lost machines are named in two ways");
+	code = session_open(ctl) ?: check_cluster(ctl);
+	if (!code && choices)
+		code = choose(ctl, command, &lost);
+	if (code)
+		return code;
+	if (risk_gather(ctl, &(struct risk_request){ .machines = lost }, &risk, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (ctl->options.json)
+		session_json(&risk_schema, risk);
+	else
+		print_risk(risk, lost);
+	hosts_warn(ctl, lost, "after its loss, change the DNS records");
+	return EXIT_DONE;
+}
+
+bool risk_warn_of_removal(struct ployzctl *ctl, const char *machine, bool silent)
+{
+	char *lost[] = { (char *)machine, NULL };
+	const struct risk_request request = { .machines = lost,
+					      .removed = true,
+					      .absent = silent ? lost : NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(risk_freep) struct risk *risk = NULL;
+	_cleanup_json_ json_t *status = NULL;
+
+	if (await_status(ctl, ctl->machine, "placerd", REQUEST_USEC, &status) < 0 ||
+	    !risk_is_served(status))
+		return false;
+	if (risk_gather(ctl, &request, &risk, &failure) < 0 || !risk->n_losses) {
+		if (failure.message)
+			terminal_line(stderr, "warning: what the removal stops is not known: %s",
+				      failure.message);
+		return false;
+	}
+	terminal_line(stderr, "after the removal of machine %s:", machine);
+	risk_print_loss(stderr, risk->losses);
+	print_caveats(risk, request.machines);
+	return true;
+}

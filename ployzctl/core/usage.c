@@ -1,0 +1,160 @@
+/* The global options, the help and the version, and the lookup of a verb by its name. */
+#include "ployzctl/core/core.h"
+
+#define USAGE_COLUMN 30
+#define NAME_COLUMN 17
+
+static const char *const group_titles[] = {
+	[VERBS_DAILY] = "Daily work",
+	[VERBS_DEPLOYS] = "Namespaces and deploys",
+	[VERBS_IMAGES] = "Secrets and images",
+	[VERBS_ROUTES] = "Routes, certificates and names",
+	[VERBS_VOLUMES] = "Volumes and branches",
+	[VERBS_UNATTENDED] = "Schedules and alerts",
+	[VERBS_MACHINES] = "Machines and regions",
+	[VERBS_SETUP] = "Installation and upgrades",
+	[VERBS_ACCESS] = "Access",
+	[VERBS_STORE] = "The store and its backups",
+	[VERBS_DEV] = "Development cluster and fault injection",
+	[VERBS_PROGRAM] = "This program",
+};
+
+const struct config_row global_rows[] = {
+	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
+	  "print the wire objects, one per line", 0, 0 },
+	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
+	  "(-o) wide: show every column in full, even on a narrow terminal; json: same as --json",
+	  0, 0 },
+	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
+	  "address of the bus", 0, 0 },
+	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
+	  "a context file, or its name in ~/.config/ployz", 0, 0 },
+	{ "dir", CONFIG_STRING, offsetof(struct global_options, dir), NULL, "DIR",
+	  "use the cluster started by `ployzctl dev --dir DIR`", 0, 0 },
+	{ "machine", CONFIG_STRING, offsetof(struct global_options, machine), NULL, "MACHINE",
+	  "send requests to the daemons on MACHINE, given as a name or an id", 0, 0 },
+	{ "version", CONFIG_BOOL, offsetof(struct global_options, version), NULL, NULL,
+	  "print the version", 0, 0 },
+	{ "help", CONFIG_BOOL, offsetof(struct global_options, help), NULL, NULL,
+	  "print this help, or the help for the given verb (-h)", 0, 0 },
+	CONFIG_END,
+};
+
+const struct verb *verb_find(const char *name)
+{
+	for (size_t i = 0; i < n_verbs; i++)
+		if (streq(verbs[i].name, name))
+			return &verbs[i];
+	return NULL;
+}
+
+const struct verb *verb_next(const struct verb *after)
+{
+	for (const struct verb *verb = after ? after + 1 : verbs; verb < verbs + n_verbs; verb++)
+		if (!(verb->flags & VERB_HIDDEN))
+			return verb;
+	return NULL;
+}
+
+/* Prints one verb's entry in its family's help. The summary goes on its own line if the arguments
+ * are too long for their column. */
+static void print_verb(const struct verb *verb, FILE *to)
+{
+	_cleanup_free_ char *left = xasprintf("%s %s", verb->name, verb->arguments);
+
+	if (strlen(left) >= USAGE_COLUMN) {
+		terminal_line(to, "  %s", left);
+		terminal_line(to, "  %-*s %s", USAGE_COLUMN, "", verb->summary);
+	} else {
+		terminal_line(to, "  %-*s %s", USAGE_COLUMN, left, verb->summary);
+	}
+}
+
+void verbs_help(FILE *to)
+{
+	terminal_line(to, "ployzctl: command-line client of a Ployz cluster");
+	terminal_newline(to);
+	terminal_line(to, "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...");
+	terminal_line(to, "Run `ployzctl help VERB` for a verb's arguments and an example.");
+	terminal_line(to, "In the directory of project shop, web is short for shop/web. -y is "
+			  "short for --yes.");
+	for (size_t group = 0; group < ARRAY_SIZE(group_titles); group++) {
+		terminal_newline(to);
+		terminal_line(to, "%s:", group_titles[group]);
+		for (const struct verb *verb = NULL; (verb = verb_next(verb));)
+			if (verb->group == group)
+				terminal_line(to, "  %-*s %s", NAME_COLUMN, verb->name,
+					      verb->summary);
+	}
+	terminal_newline(to);
+	terminal_line(to, "Options:");
+	config_help(global_rows, to);
+	terminal_newline(to);
+	terminal_line(to, "Exit codes:");
+#define X(id, code, meaning) terminal_line(to, "  %-3d %s", code, meaning);
+	EXIT_CODES(X)
+#undef X
+	terminal_newline(to);
+	terminal_line(to, "See also: ployzctl(1), ployz-manifest(5)");
+}
+
+void verbs_version(const struct ployzctl *ctl)
+{
+	if (ctl->options.json)
+		session_json_value(json_pack("{s:s}", "version", PLOYZ_VERSION));
+	else
+		terminal_line(stdout, "ployzctl %s", PLOYZ_VERSION);
+}
+
+bool is_of_family(const struct verb *verb, const char *family)
+{
+	size_t n = strlen(family);
+
+	return !(verb->flags & VERB_HIDDEN) && strncmp(verb->name, family, n) == 0 &&
+	       verb->name[n] == ' ';
+}
+
+static bool has_family(const char *family)
+{
+	for (size_t i = 0; i < n_verbs; i++)
+		if (is_of_family(&verbs[i], family))
+			return true;
+	return false;
+}
+
+bool family_help(const char *family, const char *before)
+{
+	if (!has_family(family))
+		return false;
+	terminal_line(stdout, "%s ployzctl %s VERB [ARGUMENT]...", before, family);
+	terminal_newline(stdout);
+	for (size_t i = 0; i < n_verbs; i++)
+		if (is_of_family(&verbs[i], family))
+			print_verb(&verbs[i], stdout);
+	return true;
+}
+
+void verbs_usage(const struct verb *verb)
+{
+	terminal_line(stdout, "Usage: ployzctl %s%s%s", verb->name, *verb->arguments ? " " : "",
+		      verb->arguments);
+	terminal_newline(stdout);
+	terminal_line(stdout, "%s.", verb->summary);
+	if (verb->options) {
+		terminal_newline(stdout);
+		config_help(verb->options->rows, stdout);
+	}
+	if (verb->example) {
+		terminal_newline(stdout);
+		terminal_line(stdout, "Example:");
+		terminal_line(stdout, "  ployzctl %s%s%s", verb->name, *verb->example ? " " : "",
+			      verb->example);
+	}
+	if (has_family(verb->name)) {
+		terminal_newline(stdout);
+		family_help(verb->name, "Or:");
+	}
+	terminal_newline(stdout);
+	terminal_line(stdout,
+		      "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");
+}

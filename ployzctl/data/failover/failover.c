@@ -1,0 +1,310 @@
+/* `ployzctl failover`: shows what comes back, asks, and makes one deploy for each namespace. It
+ * keeps no record of its own: each plan is of what the lost machines still have. */
+#include "ployzctl/data/failover/failover.h"
+
+#include "ployzctl/client/gateway/hosts.h"
+#include "ployzctl/cluster/machines/risk.h"
+
+/* For a lease, unless --wait is given. Schedules keep running while a machine is lost. */
+#define DEFAULT_WAIT_USEC (300 * 1000000ULL)
+#define STALE_PLANS_MAX 3
+
+struct failover_options {
+	bool no_backup;
+};
+static const struct config_row rows[] = {
+	OPTION_DRY_RUN("show what comes back and which writes are lost, and change nothing"),
+	OPTION_YES(""),
+	{ "no-backup", CONFIG_BOOL, offsetof(struct failover_options, no_backup), NULL, NULL,
+	  "use only the copies on the machines, also if an off-site backup is newer", 0, 0 },
+	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_failover = { rows, sizeof(struct failover_options), NULL };
+
+static void failover_clear(struct failover *failover)
+{
+	codec_clear(&risk_request_schema, &failover->request);
+	risk_free(failover->agreed);
+	source_clear(&failover->source);
+}
+
+static bool is_stopped(const struct ployzctl *ctl)
+{
+	return ctl->ended || ctl->signalled;
+}
+
+/* --- the plan */
+
+/* A lost machine cannot be upgraded, so only the machine that plans and deploys needs the feature.
+ */
+static int check_version(struct ployzctl *ctl)
+{
+	_cleanup_json_ json_t *status = NULL;
+
+	if (await_status(ctl, ctl->machine, "placerd", REQUEST_USEC, &status) < 0)
+		return await_report(ctl, NULL);
+	if (!status || risk_has_failover(status))
+		return 0;
+	return session_refuse(FAILURE_REFUSED,
+			      "run the commands that `ployzctl risk MACHINE` prints",
+			      "cannot fail over: machine %s has an older version", ctl->machine);
+}
+
+/* The cluster finishes the deploy of a command that was interrupted. */
+static int await_earlier(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+		struct waiting waiting = { 0 };
+
+		if (head->open && streq(head->open->verb, VERB_FAILOVER) &&
+		    waiting_await(ctl, &waiting, head->ns) < 0)
+			return await_report(ctl, NULL);
+	}
+	return 0;
+}
+
+/* Replaces *risk with an answer that has one loss. */
+static int plan(struct failover *failover, struct risk **risk)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	risk_free(steal(*risk));
+	if (risk_gather(failover->ctl, &failover->request, risk, &failure) < 0)
+		return await_report(failover->ctl, &failure);
+	if ((*risk)->n_losses == 1)
+		return 0;
+	return session_refuse(FAILURE_FAILED, "run `ployzctl doctor`",
+			      "cannot fail over: placerd has answered without a plan");
+}
+
+/* Returns false if the plan needs a repository that cannot be read. */
+static bool check_backups(struct failover *failover)
+{
+	const struct risk_loss *loss = failover->agreed->losses;
+	const char *checked = NULL;
+
+	for (size_t i = 0; i < loss->n_volumes; i++) {
+		const struct risk_volume *volume = &loss->volumes[i];
+		const struct listed_backup *used = NULL;
+
+		if (volume->copy != RISK_BACKUP || streq(volume->ns, checked))
+			continue;
+		if (!failover_open_source(failover)) {
+			terminal_line(
+				stderr,
+				"warning: what needs a backup will be left out; to use only the "
+				"copies on the machines, add --no-backup");
+			return false;
+		}
+		checked = volume->ns;
+		used = backup_list_find_volume(&failover->source.list, volume->ns, volume->volume,
+					       INT64_MAX);
+		source_warn_of_rival(&failover->source, volume->ns, used ? used->number : 0);
+		source_warn_of_rewind(used, volume->ns);
+	}
+	return true;
+}
+
+static void show(const struct failover *failover, FILE *to)
+{
+	const struct risk_loss *loss = failover->agreed->losses;
+	_cleanup_free_ char *names = machines_phrase(loss->machines);
+
+	terminal_line(to, "failover from %s:", names);
+	risk_print_returning(to, loss);
+	risk_print_data(to, loss);
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (loss->volumes[i].to) {
+			terminal_line(to,
+				      "the volumes lose all writes since these copies were made");
+			break;
+		}
+	for (char **machine = failover->agreed->silent; machine && *machine; machine++)
+		if (!strv_contains(loss->machines, *machine))
+			terminal_line(stderr,
+				      "warning: machine %s does not answer either, and may have "
+				      "newer copies",
+				      *machine);
+}
+
+/* The last command of the plan is this one. */
+static int check_preparations(const struct risk_loss *loss)
+{
+	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
+
+	if (!loss->changes || strv_count(loss->commands) < 2)
+		return 0;
+	strbuf_puts(&hint, "follow `ployzctl doctor`, or run ");
+	for (char **command = loss->commands; command[1]; command++)
+		strbuf_printf(&hint, "`%s`, ", *command);
+	strbuf_puts(&hint, "and " NEXT_REPEAT);
+	return session_refuse(FAILURE_REFUSED, hint.text,
+			      "cannot fail over: too few active machines answer");
+}
+
+static void print_json(const struct risk_loss *loss)
+{
+	struct risk_loss shown = *loss;
+
+	shown.n_deploys = 0;
+	session_json(&risk_loss_schema, &shown);
+}
+
+/* --- the deploys */
+
+/* A deploy is repeated only without a service that has failed it, or after another one's commit. */
+static int bring_back(struct failover *failover, const struct risk_deploy *deploy)
+{
+	const struct pairs *skipped = &failover->request.skipped;
+	const char *ns = deploy->ns;
+	_cleanup_(risk_freep) struct risk *fresh = NULL;
+	unsigned stale = 0;
+
+	for (;;) {
+		const size_t before = skipped->count;
+		int code = failover_deploy(failover, deploy);
+
+		if (is_stopped(failover->ctl) ||
+		    (skipped->count == before && (code != EXIT_STALE || ++stale > STALE_PLANS_MAX)))
+			return code;
+		code = plan(failover, &fresh);
+		deploy = code ? NULL : consent_deploy(fresh->losses, ns);
+		if (!deploy)
+			return code;
+		if (!consent_covers(failover->agreed->losses, fresh->losses, ns))
+			return session_refuse(FAILURE_STALE, NEXT_REPEAT,
+					      "cannot fail over namespace %s: its plan has changed "
+					      "since the question",
+					      ns);
+		for (size_t i = before; i < skipped->count; i++)
+			terminal_line(stderr, "continuing without service %s",
+				      skipped->items[i].key);
+	}
+}
+
+static void print_next_steps(struct ployzctl *ctl, const struct risk_loss *agreed)
+{
+	if (!agreed->n_deploys)
+		return;
+	hosts_warn(ctl, agreed->machines, "change the DNS records");
+	terminal_line(
+		stderr,
+		"run `ployzctl doctor` for what remains: new standbys, and the return or removal "
+		"of the lost machines");
+}
+
+/* The verdict comes from a new plan, so it also holds for what other commands have done. `code` is
+ * that of the first failure. */
+static int conclude(struct failover *failover, int code)
+{
+	struct ployzctl *ctl = failover->ctl;
+	const struct risk_loss *agreed = failover->agreed->losses;
+	_cleanup_(risk_freep) struct risk *after = NULL;
+	_cleanup_(strv_freep) char **missing = NULL;
+	_cleanup_free_ char *names = machines_phrase(agreed->machines);
+	const int unknown = agreed->n_deploys ? plan(failover, &after) : 0;
+
+	if (unknown)
+		return unknown;
+	if (ctl->options.json)
+		print_json(after ? after->losses : agreed);
+	missing = consent_missing(after ? after->losses : agreed);
+	print_next_steps(ctl, agreed);
+	if (missing) {
+		session_refuse_details(
+			FAILURE_FAILED,
+			"start the machine, or correct these causes and " NEXT_REPEAT, missing,
+			"cannot bring everything back from %s", names);
+		return code ?: EXIT_FAILED;
+	}
+	if (!code)
+		terminal_line(ctl->options.json ? stderr : stdout, "%s %s",
+			      agreed->n_deploys ? "all services are back from"
+						: "no service is left on",
+			      names);
+	return code;
+}
+
+static int execute(struct failover *failover)
+{
+	struct ployzctl *ctl = failover->ctl;
+	const struct risk_loss *loss = failover->agreed->losses;
+	int code = 0;
+
+	if (!session_confirm(ctl->options.yes || !loss->n_deploys,
+			     "Fail over, and give up the later writes?", "fail over", &code))
+		return code;
+	for (size_t i = 0; i < loss->n_deploys && !is_stopped(ctl); i++) {
+		const int result = bring_back(failover, &loss->deploys[i]);
+
+		code = code ?: result;
+	}
+	if (!is_stopped(ctl))
+		return conclude(failover, code);
+	terminal_line(stderr, "the failover is not finished; " NEXT_REPEAT ", which continues");
+	return code ?: EXIT_INTERRUPTED;
+}
+
+static bool leaves_out(const struct risk_loss *loss)
+{
+	for (size_t i = 0; i < loss->n_services; i++)
+		if (loss->services[i].reason)
+			return true;
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (!loss->volumes[i].to)
+			return true;
+	return false;
+}
+
+static int prepare(struct failover *failover, char *const *names)
+{
+	struct ployzctl *ctl = failover->ctl;
+	int code = session_open(ctl) ?: check_version(ctl);
+
+	if (!code)
+		code = machines_await_loss(ctl, names, &failover->request.machines);
+	if (!code && !ctl->options.dry_run)
+		code = await_earlier(ctl);
+	failover->request.absent = strv_copy(failover->request.machines);
+	return code ?: plan(failover, &failover->agreed);
+}
+
+int verb_failover(struct ployzctl *ctl, const struct command *command)
+{
+	const struct failover_options *options = command->options;
+	_cleanup_(failover_clear) struct failover failover = {
+		.ctl = ctl, .request = { .failover = true, .deploys = true }
+	};
+	const struct risk_loss *loss = NULL;
+	bool readable = false;
+	int code = 0;
+
+	if (!ctl->options.wait)
+		ctl->options.wait = DEFAULT_WAIT_USEC;
+	if (options->no_backup)
+		failover.request.offsite = codec_copy(
+			&offsite_state_schema, &(struct offsite_state){ .run = (char *)"none" });
+	code = prepare(&failover, command->words);
+	if (code)
+		return code;
+	loss = failover.agreed->losses;
+	show(&failover, ctl->options.dry_run && !ctl->options.json ? stdout : stderr);
+	code = check_preparations(loss);
+	if (code)
+		return code;
+	readable = check_backups(&failover);
+	if (!ctl->options.dry_run)
+		return execute(&failover);
+	if (ctl->options.json)
+		print_json(loss);
+	return readable && !leaves_out(loss) ? EXIT_DONE : EXIT_NO;
+}

@@ -1,0 +1,241 @@
+/* Checks that the machines of a failover are lost, and replaces the store if it is lost with them.
+ */
+#include "ployzctl/client/diagnosis/witnesses.h"
+#include "ployzctl/data/failover/failover.h"
+
+#define CHECK_USEC 500000ULL
+#define NOTICE_USEC (15 * 1000000ULL) /* for the others to notice the death of a machine */
+/* For the stores to elect leaders, and the buses to follow. */
+#define SETTLE_USEC (60 * 1000000ULL)
+
+static const struct quorum_request show = { .verb = QUORUM_SHOW };
+
+/* A machine may have been removed because a guard needed that. */
+static const struct member *find_member(const struct snapshot *snapshot, const char *name)
+{
+	const struct member *member = snapshot_member(snapshot, name);
+
+	for (size_t i = snapshot->n_members; !member && i-- > 0;)
+		if (streq(snapshot->members[i]->name, name))
+			member = snapshot->members[i];
+	return member;
+}
+
+static int refuse_alive(const char *machine, const char *reason)
+{
+	_cleanup_free_ char *hint = xasprintf("to move everything with all its data, run `ployzctl "
+					      "machine drain %s --all`; to see what "
+					      "its loss would cost, run `ployzctl risk %s`; if it "
+					      "is broken, turn it off and " NEXT_REPEAT,
+					      machine, machine);
+
+	return session_refuse(FAILURE_REFUSED, hint, "cannot fail over from machine %s: %s",
+			      machine, reason);
+}
+
+/* --- the store */
+
+static bool is_named(const struct probed_machine *machine, char *const *names)
+{
+	return strv_contains(names, machine->machine) || strv_contains(names, machine->name);
+}
+
+/* Returns how many stores do not answer, and adds those that the operator has not named. */
+static size_t count_silent(const struct quorum_plan *plan, char *const *names, char ***unnamed)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *machine = &plan->machines[i];
+
+		if (machine->probe || !quorum_seat(plan->current, machine->machine))
+			continue;
+		count++;
+		if (!is_named(machine, names))
+			strv_push(unnamed, xstrdup(machine->machine));
+	}
+	return count;
+}
+
+/* Whether the machines that answer agree that the store is usable, or that it is not. */
+static bool all_report(const struct quorum_plan *plan, bool usable)
+{
+	for (size_t i = 0; i < plan->n_machines; i++)
+		if (plan->machines[i].probe && plan->machines[i].probe->usable != usable)
+			return false;
+	return true;
+}
+
+/* After the time limit, the next request reports what is wrong with the store. */
+static int await_store(struct ployzctl *ctl, bool usable)
+{
+	const uint64_t until_usec = boot_now_usec() + SETTLE_USEC;
+
+	do {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
+
+		if ((quorum_task_plan(ctl, &show, &plan, &failure) == 0 &&
+		     all_report(plan, usable) && (!usable || plan->n_streams == STREAMS_COUNT)) ||
+		    boot_now_usec() > until_usec)
+			return 0;
+	} while (await_pause(ctl, CHECK_USEC) == 0);
+	return await_report(ctl, NULL);
+}
+
+/* Without the store, the session's machine is the only witness. */
+static int await_own_echoes(struct ployzctl *ctl, const struct probed_machine *machine)
+{
+	const uint64_t until_usec = boot_now_usec() + NOTICE_USEC;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	do {
+		_cleanup_(peer_list_freep) struct peer_list *list = NULL;
+		bool reached = false;
+
+		if (await_answer(ctl, SUBJECT_PEERS, &(struct peers_request){ .machine = NULL },
+				 REQUEST_USEC, (void *)&list, &failure) < 0)
+			break;
+		for (size_t i = 0; i < list->n_peers; i++)
+			reached |= list->peers[i].reachable &&
+				   streq(list->peers[i].machine, machine->machine);
+		if (!reached)
+			return 0;
+		if (boot_now_usec() > until_usec)
+			return refuse_alive(machine->machine, "it answers echoes");
+	} while (await_pause(ctl, CHECK_USEC) == 0);
+	return await_report(ctl, &failure);
+}
+
+static int replace_store(struct ployzctl *ctl, const struct quorum_plan *plan, char *const *names)
+{
+	int code = 0;
+
+	for (char *const *name = names; !code && *name; name++) {
+		const struct probed_machine *machine = quorum_plan_machine(plan, *name);
+
+		code = machine ? await_own_echoes(ctl, machine) : machine_unknown(*name);
+	}
+	if (code)
+		return code;
+	if (ctl->options.dry_run)
+		return session_refuse(
+			FAILURE_NO_QUORUM,
+			"run the command without --dry-run: it asks before `recover`, and again "
+			"before it changes any service or volume",
+			"cannot plan the failover yet: the store has lost its quorum, so the "
+			"failover would begin with `recover`");
+	terminal_line(stderr,
+		      "the store has lost its quorum, so the failover begins with `recover`");
+	code = await_store(ctl, false) ?: quorum_recover(ctl);
+	return code ?: await_store(ctl, true);
+}
+
+static int check_store(struct ployzctl *ctl, char *const *names)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
+	_cleanup_(strv_freep) char **unnamed = NULL;
+	_cleanup_free_ char *others = NULL;
+	size_t silent = 0;
+
+	if (quorum_task_plan(ctl, &show, &plan, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (size_t i = 0; i < plan->n_machines; i++)
+		if (plan->machines[i].probe && is_named(&plan->machines[i], names))
+			return refuse_alive(plan->machines[i].machine, "its meshd answers");
+	silent = count_silent(plan, names, &unnamed);
+	if (2 * silent < plan->current->n_seats || plan->n_streams == STREAMS_COUNT)
+		return silent || plan->running ? await_store(ctl, true) : 0;
+	if (!unnamed)
+		return replace_store(ctl, plan, names);
+	others = machines_phrase(unnamed);
+	return session_refuse(FAILURE_NO_QUORUM,
+			      "start what can return, and name all lost machines in the command",
+			      "cannot fail over: the store has no quorum without %s", others);
+}
+
+/* --- the witnesses */
+
+/* Sets *ret_machine (borrowed) to one that is not lost, if there is any. */
+static struct liveness judge(struct ployzctl *ctl, const struct snapshot *snapshot,
+			     char *const *machines, const char **ret_machine)
+{
+	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
+	struct liveness verdict = { .state = LIVENESS_LOST };
+
+	witnesses_begin(&witnesses, ctl->machine, snapshot);
+	if (witnesses_ask(ctl, &witnesses) < 0)
+		return verdict;
+	for (; !liveness_may_be_reached(&verdict) && *machines; machines++) {
+		struct liveness liveness = liveness_judge(&witnesses, *machines);
+
+		if (liveness.state == LIVENESS_LOST ||
+		    !strv_contains(witnesses.members, *machines)) {
+			liveness_clear(&liveness);
+			continue;
+		}
+		liveness_clear(&verdict);
+		verdict = liveness;
+		*ret_machine = *machines;
+	}
+	return verdict;
+}
+
+static int refuse_unknown(const struct snapshot *snapshot, char *const *machines,
+			  const char *machine, const struct liveness *verdict)
+{
+	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
+
+	strbuf_printf(&hint, "%s; or, if the lost machines are off and will not return, run ",
+		      verdict->silent ? "follow `ployzctl doctor`"
+				      : "start the machines that can return");
+	for (; *machines; machines++)
+		if (member_takes_part(snapshot_member(snapshot, *machines)))
+			strbuf_printf(&hint, "`ployzctl machine rm --force %s`, ", *machines);
+	strbuf_puts(&hint, "and " NEXT_REPEAT);
+	return session_refuse(FAILURE_REFUSED, hint.text,
+			      "cannot check that machine %s is lost: %s", machine, verdict->reason);
+}
+
+/* placerd and leased check the same for each deploy; this check comes before the question. */
+static int await_witnesses(struct ployzctl *ctl, const struct snapshot *snapshot,
+			   char *const *machines)
+{
+	const uint64_t until_usec = boot_now_usec() + NOTICE_USEC;
+
+	do {
+		const char *machine = NULL;
+		_cleanup_(liveness_clear) struct liveness verdict =
+			judge(ctl, snapshot, machines, &machine);
+
+		if (!machine)
+			return ctl->ended ? ctl->exit_code : 0;
+		if (boot_now_usec() < until_usec)
+			continue;
+		if (verdict.state == LIVENESS_ALIVE)
+			return refuse_alive(machine, verdict.reason);
+		return refuse_unknown(snapshot, machines, machine, &verdict);
+	} while (await_pause(ctl, CHECK_USEC) == 0);
+	return await_report(ctl, NULL);
+}
+
+int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	const int code = check_store(ctl, names);
+
+	if (code)
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (; *names; names++) {
+		const struct member *member = find_member(snapshot, *names);
+
+		if (!member)
+			return machine_unknown(*names);
+		strv_push_unique(ret, xstrdup(member->id));
+	}
+	return await_witnesses(ctl, snapshot, *ret);
+}

@@ -1,0 +1,115 @@
+/* Has placerd plan the deploy of a restore, before anything is downloaded. */
+#include "ployzctl/data/offsite/restore.h"
+
+struct preview {
+	struct ployzctl *ctl;
+	struct plan_request request;
+};
+
+/* plan_request() would also ask certd, which does not have the backup's certificates yet. */
+static int ask_placerd(const struct manifest *manifest, const struct fill *fills, size_t n_fills,
+		       void *userdata, struct plan **ret, struct failure *failure)
+{
+	struct preview *preview = userdata;
+	int r = 0;
+
+	preview->request.manifest = (struct manifest *)manifest;
+	preview->request.fills = (struct fill *)fills;
+	preview->request.n_fills = n_fills;
+	r = await_answer(preview->ctl, SUBJECT_PLAN, &preview->request, PLAN_USEC, ret, failure);
+	if (failure->code != FAILURE_NO_QUORUM)
+		return r;
+	/* The lost machine may have been the store's leader. */
+	failure_clear(failure);
+	return await_answer(preview->ctl, SUBJECT_PLAN, &preview->request, PLAN_USEC, ret, failure);
+}
+
+static void assume_imports(struct assumptions *assumed, const struct restoration *restoration)
+{
+	pairs_free(&assumed->images);
+	policy_free(steal(assumed->policy));
+	if (!restoration->volume && streq(restoration->ns, restoration->saved->head->ns))
+		assumed->policy = import_saved_policy(restoration->catalogue, restoration->ns);
+	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
+		const char *service = restoration->manifest->services[i].name;
+		const struct part *part = restoration_image(restoration, service);
+
+		if (part)
+			pairs_add(&assumed->images, service, part->arch ?: "");
+	}
+}
+
+/* Without room for a copy, an earlier attempt has run the services on the download itself. */
+static void note_written(const struct inventory *inventory, struct restoration *restoration,
+			 struct restored_volume *volume)
+{
+	const struct inventory_item *item =
+		inventory_snapshot(inventory, volume->name, volume->label, volume->from);
+	_cleanup_free_ char *command = NULL;
+
+	if (!item || !restoration_is_download(item) || !item->copy->capture->written)
+		return;
+	volume->written = true;
+	command = inventory_rm_command(item);
+	strv_push(&restoration->notes,
+		  xasprintf("warning: a container has run on the download of volume %s, which may "
+			    "therefore differ from the backup; to read it again, first run "
+			    "`ployzctl %s`",
+			    volume->name, command));
+}
+
+static void note_copies(const struct inventory *inventory, struct restoration *restoration)
+{
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
+		struct restored_volume *volume = &restoration->volumes[i];
+		char *warning = NULL;
+
+		if (volume->arrival == ARRIVAL_SNAPSHOT)
+			note_written(inventory, restoration, volume);
+		if (volume->source != REFIT_STANDBY)
+			warning = advice_newer(inventory, restoration->ns, volume->name, NULL);
+		if (warning)
+			strv_push(&restoration->notes, warning);
+	}
+}
+
+/* An older daemon would give an empty snapshot neither its owner nor the image's files. */
+static int refuse_empty(const struct restoration *restoration)
+{
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
+		const char *name = restoration->volumes[i].name;
+		_cleanup_free_ char *hint = xasprintf(
+			"run `ployzctl volume rm %s/%s`, then " NEXT_REPEAT, restoration->ns, name);
+
+		if (restoration->volumes[i].source == REFIT_EMPTY)
+			return session_refuse(FAILURE_REFUSED, hint,
+					      "cannot start the lost volume %s/%s empty: a machine "
+					      "has an older version",
+					      restoration->ns, name);
+	}
+	return 0;
+}
+
+int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumptions *assumed,
+		     struct restoration *restoration)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct preview preview = { ctl,
+				   { .digests = restoration->digests,
+				     .references = restoration->references,
+				     .assumed = assumed } };
+	const int code = restoration_survey(ctl, layout->inventory, restoration);
+
+	if (code)
+		return code;
+	if (assumed)
+		assume_imports(assumed, restoration);
+	if ((restoration->volume &&
+	     secrets_prepare(ctl, restoration->manifest, NULL, false, &failure) < 0) ||
+	    layout_place(layout, restoration, assumed ? ask_placerd : NULL, &preview, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (assumed && !restoration->plan->n_refusals)
+		assumptions_add_plan(assumed, restoration->manifest, restoration->plan);
+	note_copies(layout->inventory, restoration);
+	return assumed ? 0 : refuse_empty(restoration);
+}

@@ -1,0 +1,99 @@
+/* Decides what a backup saves, marks and discards, and whether it is complete (pure). */
+#include "ployzctl/data/offsite/save.h"
+
+char **save_choose_volumes(const struct head *head, char *const *lost)
+{
+	char **volumes = NULL;
+
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *record = &head->volumes[i];
+
+		if (record->mode != VOLUME_SHARED && !record->unsaved &&
+		    !strv_contains(lost, record->name))
+			strv_push_unique(&volumes, xstrdup(record->name));
+	}
+	return volumes;
+}
+
+/* A volume that has gone back in time gets no mark, and its newer backup stays. */
+char **save_choose_marked(const struct inventory *inventory, const struct offsite_state *state,
+			  char *const *volumes, struct chain_link *link)
+{
+	char **marked = NULL;
+
+	for (; link->previous && volumes && *volumes; volumes++) {
+		const struct inventory_item *item = inventory_record(inventory, *volumes);
+		const struct rewind found = advice_rewind(inventory, item, state);
+		const struct offsite_mark *newer = NULL;
+
+		if (!item || item->state != ITEM_LIVE)
+			continue;
+		newer = found.backup ?: rewind_accepted_backup(item->copy, state);
+		if (newer)
+			strv_push_unique(&link->pinned, xstrdup(newer->backup));
+		if (!found.backup && !found.standby)
+			strv_push(&marked, xstrdup(*volumes));
+	}
+	return marked;
+}
+
+/* The part of a rewound volume ranks after the standby whose writes it lacks. */
+void save_describe_data(const struct inventory *inventory, const struct offsite_state *state,
+			const struct volume_copy *snapshot, struct part *part)
+{
+	const struct rewind found =
+		advice_rewind(inventory, inventory_record(inventory, part->name), state);
+
+	part->marked = snapshot->capture->mark;
+	part->rewound = !part->marked && (found.standby || found.backup);
+	part->epoch = descent_epoch(snapshot);
+	if (part->rewound && found.standby)
+		part->epoch = descent_epoch(found.standby) - 1;
+}
+
+/* --- the result */
+
+void save_add_debris(struct backup_list *list, const struct catalogue *catalogue,
+		     char *const *uploaded)
+{
+	for (char *const *id = uploaded; id && *id; id++) {
+		_cleanup_free_ char *short_id = xstrndup(*id, SHORT_ID_LENGTH);
+
+		if (!strv_contains(list->backups[0].parts, short_id))
+			*array_add(list->debris, list->n_debris) =
+				(struct debris){ .snapshot = xstrdup(*id),
+						 .store = xstrdup(catalogue->store),
+						 .began_s = catalogue->began_s };
+	}
+}
+
+bool save_has_failures(const struct catalogue *catalogue)
+{
+	for (size_t i = 0; i < catalogue->n_namespaces; i++)
+		if (catalogue->namespaces[i].lost || catalogue->namespaces[i].lacks)
+			return true;
+	return catalogue->failed;
+}
+
+bool save_follows_intruder(const struct backup_list *list)
+{
+	return list->count > 1 && list->backups[1].foreign && !list->backups[1].link.previous;
+}
+
+int save_exit_code(const struct catalogue *catalogue, const struct backup_list *list, bool cleaned)
+{
+	if (save_has_failures(catalogue))
+		return EXIT_FAILED;
+	if (!cleaned || chain_rival(list) || retention_rewound(list) || save_follows_intruder(list))
+		return EXIT_CLEANUP_PENDING;
+	return EXIT_DONE;
+}
+
+const char *save_state_name(const struct listed_backup *backup)
+{
+	if (backup->format > OFFSITE_FORMAT)
+		return "newer format";
+	if (backup->failed || backup->flawed || backup->lost)
+		return "incomplete";
+	return backup->skipped ? "partial" : "complete";
+}

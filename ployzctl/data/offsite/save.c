@@ -1,0 +1,397 @@
+/* Saves one namespace: its committed revision, its volumes at one instant, and its images. */
+#include "lib/model/rules/hostname.h"
+#include "ployzctl/data/offsite/save.h"
+
+#include "lib/model/rules/move-site.h"
+
+#define ATTEMPTS_MAX 3 /* a deploy may commit between the read of the head and the snapshot */
+
+struct work {
+	struct saving *saving;
+	const char *ns;
+	struct saved_namespace *saved;
+	int64_t sequence;   /* of the commit that `saved` has */
+	char **volumes;	    /* those that are saved */
+	char **lost;	    /* those that have failed */
+	char *name;	    /* of the snapshot */
+	struct pairs sites; /* as in struct capture_request */
+	char **marked;	    /* likewise */
+	struct inventory inventory;
+	struct turn_export *exports; /* one for each volume, once the snapshot exists */
+	size_t n_exports;
+};
+
+static void work_clear(struct work *work)
+{
+	work->saving->turn.exports = NULL;
+	work->saving->turn.n_exports = 0;
+	for (size_t i = 0; i < work->n_exports; i++)
+		free(work->exports[i].request.id);
+	free(work->exports);
+	pairs_free(&work->sites);
+	inventory_clear(&work->inventory);
+	saved_namespace_free(work->saved);
+	strv_free(work->volumes);
+	strv_free(work->lost);
+	strv_free(work->marked);
+	free(work->name);
+}
+
+static const struct inventory_item *item_of(const struct work *work, const char *volume)
+{
+	return inventory_snapshot(&work->inventory, volume, work->name, NULL);
+}
+
+/* The records must be current only if there are volumes. Returns 0, or an exit code after printing
+ * an error. */
+static int list_copies(struct work *work, enum inventory_depth depth)
+{
+	inventory_clear(&work->inventory);
+	work->inventory =
+		(struct inventory){ .snapshot = work->volumes ? NULL : work->saving->snapshot };
+	return lookup_copies(work->saving->ctl, work->ns, NULL, depth, &work->inventory);
+}
+
+/* --- the volumes that can have a snapshot */
+
+/* Replaces the sites with those for these volumes, if there is room for all. */
+static int choose_sites(const struct work *work, char *const *volumes, struct pairs *sites,
+			struct failure *failure)
+{
+	const struct inventory *inventory = &work->inventory;
+	_cleanup_free_ struct move_site *machines =
+		xcalloc(inventory->n_machines + 1, sizeof(*machines));
+	struct pairs chosen = { NULL, 0 };
+	int r = 0;
+
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		machines[i] = (struct move_site){ snapshot_member(inventory->snapshot,
+								  inventory->machines[i].id),
+						  inventory->machines[i].listed };
+	r = move_choose_sites(work->saved->head, volumes, machines, inventory->n_machines, &chosen,
+			      failure);
+	pairs_free(r < 0 ? &chosen : sites);
+	if (r == 0)
+		*sites = chosen;
+	return r;
+}
+
+/* Adds the volume to those that are saved. One that looks outdated may just have moved, so leased
+ * judges that. */
+static int admit_volume(struct work *work, char *volume, struct failure *failure)
+{
+	const struct inventory_item *item = inventory_record(&work->inventory, volume);
+	_cleanup_free_ char *show = xasprintf("run `ployzctl volume show %s/%s`", work->ns, volume);
+	_cleanup_(strv_freep) char **together = strv_copy(work->volumes);
+	_cleanup_(pairs_free) struct pairs alone = { NULL, 0 };
+	int r = 0;
+
+	if (item && advice_is_lost(item) && item->state != ITEM_OUTDATED)
+		return failure_set(failure, FAILURE_FAILED, show,
+				   "cannot back up volume %s/%s on machine %s: it is %s", work->ns,
+				   volume, item->machine, item_state_names[item->state]);
+	r = choose_sites(work, (char *const[]){ volume, NULL }, &alone, failure);
+	if (r < 0)
+		return r;
+	strv_push(&together, xstrdup(volume));
+	if (choose_sites(work, together, &work->sites, NULL) < 0)
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"free disk space (`ployzctl volume ls` shows old copies), or add a machine",
+			"cannot back up volume %s/%s: no machine has room for its snapshot "
+			"beside those of the other volumes",
+			work->ns, volume);
+	strv_push(&work->volumes, xstrdup(volume));
+	return 0;
+}
+
+/* Moves to `lost` the volumes that have no data or no room. Returns like list_copies(). */
+static int survey_volumes(struct work *work)
+{
+	const int code = list_copies(work, INVENTORY_SIZES);
+	_cleanup_(strv_freep) char **volumes = steal(work->volumes);
+
+	for (char **volume = volumes; !code && *volume; volume++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (admit_volume(work, *volume, &failure) == 0)
+			continue;
+		session_report(&failure);
+		strv_push(&work->lost, xstrdup(*volume));
+	}
+	return code;
+}
+
+/* --- the revision and the instant */
+
+/* The head lacks the default names, and those of containers that an earlier release has started. */
+static int add_hostnames(struct ployzctl *ctl, struct head *head,
+			 const struct head_service *service)
+{
+	for (size_t i = 0; i < service->n_slots; i++) {
+		_cleanup_free_ char *subject =
+			subject_make(SUBJECT_INSTANCES, service->slots[i].machine, head->ns);
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(instances_freep) struct instances *facts = NULL;
+
+		if (await_entry(ctl, STREAM_FACTS, subject, 0, &instances_schema, &facts,
+				&failure) < 0)
+			return await_report(ctl, &failure);
+		if (facts)
+			hostnames_add(&head->hostnames,
+				      instances_find(facts, service->slots[i].instance));
+	}
+	return 0;
+}
+
+static int read_revision(struct work *work)
+{
+	struct ployzctl *ctl = work->saving->ctl;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, work->ns, NULL);
+	_cleanup_free_ char *what = xasprintf("back up namespace %s", work->ns);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **errors = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	struct saved_namespace *saved = NULL;
+	int code = 0;
+
+	saved_namespace_free(work->saved);
+	saved = work->saved = codec_new(&saved_namespace_schema);
+	if (await_raw_entry(ctl, &query, &entry, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (!entry)
+		return namespace_report(work->ns);
+	saved->head = snapshot_decode(&head_schema, entry, &errors);
+	if (!saved->head)
+		return session_refuse(FAILURE_REFUSED, "run `ployzctl upgrade plan`",
+				      "cannot %s: %s", what, errors[0]);
+	work->sequence = (int64_t)head_committed(saved->head, entry->sequence);
+	saved->taken = time_format(time_now_usec());
+	if (saved->head->n_services)
+		code = filling_release(ctl, saved->head, what, &saved->release);
+	for (size_t i = 0; !code && i < saved->head->n_services; i++)
+		if (hostname_is_needed(manifest_service(saved->release->manifest,
+							saved->head->services[i].name)))
+			code = add_hostnames(ctl, saved->head, &saved->head->services[i]);
+	strv_free(work->volumes);
+	work->volumes = save_choose_volumes(saved->head, work->lost);
+	return code;
+}
+
+/* The snapshot is refused if the namespace has another revision, so the saved manifest is the one
+ * that has written the data. `only` is one volume, or NULL for all. Returns the exit code. */
+static int capture(struct work *work, char *only)
+{
+	struct ployzctl *ctl = work->saving->ctl;
+	_cleanup_free_ char *id = id_new();
+	char *one[] = { only, NULL };
+	struct waiting waiting = { 0 };
+	unsigned attempts = 0;
+	int code = 0;
+
+	free(work->name);
+	work->name = xasprintf("export-%s", id);
+	do {
+		struct capture_request wanted = { .kind = CAPTURE_EXPORT, .name = work->name };
+		struct deploy_request request = { .ns = (char *)work->ns, .capture = &wanted };
+		struct submitted submitted;
+
+		code = read_revision(work);
+		if (!code && work->volumes)
+			code = survey_volumes(work);
+		if (code || !work->volumes)
+			return code;
+		wanted.volumes = only ? one : work->volumes;
+		wanted.sites = work->sites;
+		strv_free(work->marked);
+		work->marked = save_choose_marked(&work->inventory, work->saving->turn.state,
+						  work->volumes, &work->saving->catalogue->link);
+		wanted.marked = work->marked;
+		request.plan_seq = work->sequence;
+		submitted = submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, &waiting);
+		code = submitted.succeeded ? 0 : submitted.code;
+	} while (waiting_repeats(ctl, &waiting) ||
+		 (code == EXIT_STALE && ++attempts < ATTEMPTS_MAX));
+	return code;
+}
+
+/* Returns whether one volume can be the cause of a snapshot's exit code. */
+static bool may_be_volume(const struct ployzctl *ctl, int code)
+{
+	return (code == EXIT_FAILED || code == EXIT_UNREACHABLE) && !ctl->ended && !ctl->signalled;
+}
+
+/* Tries each volume alone. These snapshots are of different instants, so none is saved. agentd
+ * removes one that stays. */
+static int exclude_failing(struct work *work)
+{
+	struct ployzctl *ctl = work->saving->ctl;
+	_cleanup_(strv_freep) char **volumes = strv_copy(work->volumes);
+
+	for (char **volume = volumes; *volume; volume++) {
+		int code = capture(work, *volume);
+
+		if (may_be_volume(ctl, code)) {
+			strv_push_unique(&work->lost, xstrdup(*volume));
+			continue;
+		}
+		if (!code)
+			code = list_copies(work, INVENTORY_STATES);
+		if (code)
+			return code;
+		if (item_of(work, *volume))
+			deletion_remove_copy(ctl, item_of(work, *volume), NULL);
+	}
+	return 0;
+}
+
+/* Takes one snapshot of all volumes that permit it. */
+static int capture_usable(struct work *work)
+{
+	int code = capture(work, NULL);
+
+	if (!may_be_volume(work->saving->ctl, code) || strv_count(work->volumes) < 2)
+		return code;
+	code = exclude_failing(work);
+	return code ? code : capture(work, NULL);
+}
+
+/* --- volumes */
+
+static void find_snapshots(struct work *work)
+{
+	for (char **volume = work->volumes; *volume; volume++) {
+		const struct inventory_item *item = item_of(work, *volume);
+
+		if (!item) {
+			session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+				       "cannot back up volume %s/%s: its machine does not list the "
+				       "snapshot",
+				       work->ns, *volume);
+			strv_push(&work->lost, xstrdup(*volume));
+			continue;
+		}
+		*array_add(work->exports, work->n_exports) = (struct turn_export){
+			item->machine, { (char *)work->ns, *volume, item->generation, id_new() }
+		};
+		if (item->copy->capture->taken) {
+			free(work->saved->taken);
+			work->saved->taken = xstrdup(item->copy->capture->taken);
+		}
+	}
+}
+
+/* Returns 1 if that machine cannot run restic, and has not touched the export. */
+static int put_there(struct saving *saving, struct turn_export *export, struct part *part,
+		     struct failure *failure)
+{
+	const struct task_order order = { .recovery =
+						  (struct recovery *)saving->repository.recovery,
+					  .tags = saving->tags,
+					  .file = part->file,
+					  .export = &export->request };
+	_cleanup_(task_clear) struct remote_task task = { .machine = export->machine };
+	int r = task_start(saving->ctl, saving->snapshot, &order, &task, failure);
+
+	if (r == 0)
+		r = turn_add_host(&saving->turn, task.host, failure)
+			    ?: task_await(saving->ctl, &task, part, failure);
+	if (failure->code != FAILURE_NOT_READY &&
+	    (task.host || failure->code != FAILURE_UNREACHABLE))
+		return r;
+	terminal_line(stderr, "volume %s/%s is read over the mesh: %s", export->request.ns,
+		      export->request.volume, failure->message);
+	failure_clear(failure);
+	return 1;
+}
+
+static int put_volume(struct work *work, struct turn_export *export, struct failure *failure)
+{
+	struct saving *saving = work->saving;
+	const char *volume = export->request.volume;
+	_cleanup_(part_freep) struct part *part = codec_new(&part_schema);
+	int r = 1;
+
+	part->file = xasprintf("%s.%s.tar", work->ns, volume);
+	if (saving->ctl->tunnel || !streq(export->machine, saving->ctl->local))
+		r = put_there(saving, export, part, failure);
+	if (r > 0)
+		r = transfer_put_volume(&saving->repository, saving->tags, export->machine,
+					&export->request, part, failure);
+	if (r < 0)
+		return offsite_cannot(r, failure, "back up volume %s/%s", work->ns, volume);
+	part->name = xstrdup(volume);
+	save_describe_data(&work->inventory, saving->turn.state, item_of(work, volume)->copy, part);
+	strv_push(&saving->uploaded, xstrdup(part->snapshot));
+	codec_copy_into(&part_schema, array_add(work->saved->volumes, work->saved->n_volumes),
+			part);
+	return 0;
+}
+
+/* agentd removes a snapshot that stays here, but only when it has made none for a minute. Returns
+ * like list_copies(). */
+static int put_volumes(struct work *work)
+{
+	struct ployzctl *ctl = work->saving->ctl;
+	struct turn *turn = &work->saving->turn;
+	const int code = list_copies(work, INVENTORY_STATES);
+
+	if (code)
+		return code;
+	find_snapshots(work);
+	for (size_t i = 0; i < work->n_exports; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		const char *volume = work->exports[i].request.volume;
+		int r = 0;
+
+		turn->exports = work->exports + i + 1;
+		turn->n_exports = work->n_exports - i - 1;
+		r = put_volume(work, &work->exports[i], &failure);
+		if (r == -EINTR)
+			return await_report(ctl, &failure);
+		if (r < 0) {
+			session_report(&failure);
+			strv_push(&work->lost, xstrdup(volume));
+		}
+		if (!failure_is_transient(&failure))
+			deletion_remove_copy(ctl, item_of(work, volume), NULL);
+	}
+	return 0;
+}
+
+/* Without a snapshot, leased names no data that the backup lacks. */
+static int warn_lacking(struct work *work)
+{
+	const int code = list_copies(work, INVENTORY_STATES);
+
+	if (!code)
+		archive_warn_lacking(&work->inventory);
+	return code;
+}
+
+/* --- the namespace */
+
+int save_namespace(struct saving *saving, const char *ns)
+{
+	_cleanup_(work_clear) struct work work = { .saving = saving, .ns = ns };
+	struct catalogue *catalogue = saving->catalogue;
+	int code = capture_usable(&work);
+
+	if (code)
+		return code;
+	assert(work.saved && work.saved->head);
+	if (!work.saved->head->n_services && !work.saved->head->n_volumes)
+		return 0;
+	code = work.volumes ? put_volumes(&work) : warn_lacking(&work);
+	if (code)
+		return code;
+	if (work.lost && !work.saved->n_volumes)
+		return EXIT_FAILED;
+	work.saved->lost = steal(work.lost);
+	if (save_images(saving, work.saved) < 0)
+		return await_report(saving->ctl, NULL);
+	codec_copy_into(&saved_namespace_schema,
+			array_add(catalogue->namespaces, catalogue->n_namespaces), work.saved);
+	return 0;
+}

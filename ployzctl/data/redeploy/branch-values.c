@@ -1,0 +1,174 @@
+/* Collects the own values of a new branch, and makes its secrets from them and from the source's.
+ */
+#include "ployzctl/data/redeploy/branch-values.h"
+
+#include "lib/model/namespace/branch-env.h"
+
+void branch_values_init(struct branch_values *b, struct ployzctl *ctl, const char *source,
+			const char *ns)
+{
+	*b = (struct branch_values){ .source = { .ctl = ctl, .ns = source, .branch = ns },
+				     .target = { .ctl = ctl, .ns = ns },
+				     .own.reader = &b->target,
+				     .parent.reader = &b->source,
+				     .values.reader = &b->source };
+}
+
+void branch_values_clear(struct branch_values *b)
+{
+	secret_copies_free(b->copies);
+	strv_free(b->used);
+	values_clear(&b->values);
+	pairs_free(&b->given);
+	own_clear(&b->own);
+	own_clear(&b->parent);
+	reader_clear(&b->source);
+	reader_clear(&b->target);
+}
+
+static void override(struct pairs *variables, const struct pairs *newer)
+{
+	_cleanup_(pairs_free) struct pairs older = *variables;
+
+	*variables = (struct pairs){ NULL, 0 };
+	branch_env_inherit(variables, newer);
+	branch_env_inherit(variables, &older);
+}
+
+int branch_values_add_file(struct branch_values *b, const char *path)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+	_cleanup_(secret_text_freep) char *bytes = NULL;
+	size_t size = 0;
+	const int r = file_read(path, COMPOSE_FILE_MAX, &bytes, &size);
+
+	if (r < 0)
+		return session_refuse(FAILURE_INVALID, "check the path",
+				      "cannot read env file %s: %s", path, strerror(-r));
+	if (dotenv_parse(path, bytes, size, &variables, &failure) < 0)
+		return session_report(&failure);
+	if (!variables.count)
+		return session_refuse(FAILURE_INVALID, "write lines of NAME=value into it",
+				      "cannot use env file %s: it has no variable", path);
+	override(&b->given, &variables);
+	return 0;
+}
+
+/* A value that this command gives replaces an earlier one of either kind. */
+static void combine(struct branch_values *b, struct manifest *manifest, size_t n_given)
+{
+	struct own_values *own = &b->own;
+
+	override(&own->sealed, &b->given);
+	for (size_t i = 0; i < manifest->branch_env.count; i++) {
+		const struct pair *variable = &manifest->branch_env.items[i];
+
+		if (i < n_given || !pairs_get(&own->sealed, branch_env_name(variable->key)))
+			pairs_add(&own->readable, variable->key, variable->value);
+	}
+	for (size_t i = 0; i < b->parent.sealed.count; i++)
+		if (!own_get(own, NULL, b->parent.sealed.items[i].key))
+			pairs_add(&own->sealed, b->parent.sealed.items[i].key,
+				  b->parent.sealed.items[i].value);
+	pairs_free(&manifest->branch_env);
+	branch_env_inherit(&manifest->branch_env, &own->readable);
+}
+
+static int check_removed(struct branch_values *b)
+{
+	const struct secret *removed = reader_secret(&b->target, SECRET_BRANCH_ENV);
+	_cleanup_free_ char *hint =
+		streq(b->target.ctl->verb->name, VERB_BRANCH)
+			? xstrdup("add --env-file FILE again, or --reset-env to use the values of "
+				  "the source")
+			: xasprintf("run `ployzctl secret set %s/" SECRET_BRANCH_ENV
+				    "` first, or add --copy-secrets",
+				    b->target.ns);
+
+	if (!removed || removed->n_versions || removed->origin == SECRET_COPIED || b->given.count)
+		return 0;
+	return session_refuse(
+		FAILURE_REFUSED, hint,
+		"cannot create branch %s: the removed branch of that name had an env file",
+		b->target.ns);
+}
+
+int branch_values_read(struct branch_values *b, struct manifest *manifest,
+		       const struct lineage *parent, size_t n_given, bool may_reset)
+{
+	int code = reader_list(&b->source) ?: own_read(&b->own);
+
+	b->values.manifest = manifest;
+	if (!code && parent) {
+		b->parent.branched_at = parent->at ?: "";
+		code = own_read(&b->parent);
+	}
+	if (!code && !may_reset)
+		code = check_removed(b);
+	if (code)
+		return code;
+	combine(b, manifest, n_given);
+	for (size_t i = 0; i < b->source.stored.count; i++)
+		if (values_are_used(manifest, b->source.stored.items[i]->name))
+			strv_push(&b->used, xstrdup(b->source.stored.items[i]->name));
+	code = own_check_stored(&b->own, &b->values);
+	if (!code)
+		own_warn_unused(&b->own, &b->values);
+	return code;
+}
+
+/* Returns the secrets of the source that the branch replaces. The caller owns the list. */
+static char **find_replaced(const struct branch_values *b)
+{
+	char **names = strv_copy((char *[]){ SECRET_BRANCH_ENV, NULL });
+
+	for (const struct map_item *i = NULL; (i = map_next(&b->values.made, i));)
+		strv_push(&names, xstrdup(i->key));
+	for (char **name = b->used; name && *name; name++)
+		if (secret_is_generated(*name) && !values_are_used(b->values.manifest, *name) &&
+		    !strv_contains(b->own.secrets, *name) &&
+		    !strv_contains(b->parent.secrets, *name))
+			strv_push(&names, xstrdup(*name));
+	return names;
+}
+
+static int copy_secrets(struct branch_values *b, bool replace_own)
+{
+	struct ployzctl *ctl = b->target.ctl;
+	_cleanup_(strv_freep) char **replaced = find_replaced(b);
+	const bool marks = b->parent.secrets && features_here(ctl, "leased", FEATURE_VALUES);
+	const struct secret_copying how = { b->source.ns, replace_own, replaced,
+					    marks ? b->parent.secrets : NULL };
+	const int code = secret_copies_new(ctl, &b->source.stored, &b->target.stored, &how,
+					   b->values.manifest, &b->copies);
+
+	for (size_t i = 0; i < b->values.n_sets; i++) {
+		struct secret_set *set = &b->values.sets[i];
+		const struct secret *stored = reader_secret(&b->target, set->name);
+		const bool is_new = !stored || !stored->n_versions;
+
+		if (!streq(set->name, SECRET_BRANCH_ENV) || (is_new && !b->given.count))
+			set->origin = SECRET_COPIED;
+		secret_copies_add(b->copies, set, is_new);
+	}
+	return code;
+}
+
+int branch_values_apply(struct branch_values *b, bool replace_own)
+{
+	_cleanup_(secret_text_freep) char *file = dotenv_text(&b->own.sealed);
+	const int code = own_apply(&b->own, &b->values);
+
+	if (code)
+		return code;
+	if (*file)
+		values_make(&b->values, SECRET_BRANCH_ENV, file, strlen(file));
+	if (b->parent.sealed.count || b->parent.secrets)
+		terminal_line(
+			stderr,
+			"the own values of %s pass to its branch, unless this command sets them",
+			b->source.ns);
+	compare_print_shared(&b->own, &b->values, b->source.ns, NULL);
+	return versions_choose(&b->values, &b->target, 0) ?: copy_secrets(b, replace_own);
+}

@@ -1,0 +1,417 @@
+/* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
+#include "lib/codec/text.h"
+#include "lib/model/namespace/branch-env.h"
+#include "lib/model/rules/mounts.h"
+#include "ployzctl/client/deploy/branch-variables.h"
+#include "ployzctl/data/redeploy/branch-values.h"
+#include "ployzctl/data/volumes/volumes.h"
+
+struct branch_options {
+	char *volumes;
+	char **hosts, **env, **env_files;
+	int64_t replicas;
+	char *to;
+	bool copy_secrets, reset_env;
+};
+static const struct config_row rows[] = {
+	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
+	  "whether the volumes are copies or start empty", 0, 0 },
+	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
+	  "keep the routes of a host (*: the default route) under a new name; may be repeated", 0,
+	  0 },
+	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
+	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated", 0,
+	  0 },
+	{ "env-file", CONFIG_STRV, offsetof(struct branch_options, env_files), NULL, "FILE",
+	  "replace the variables of this file, also in later deploys, and keep them secret", 0, 0 },
+	{ "reset-env", CONFIG_BOOL, offsetof(struct branch_options, reset_env), NULL, NULL,
+	  "do not keep the variables of an earlier branch of this name", 0, 0 },
+	{ "replicas", CONFIG_INT, offsetof(struct branch_options, replicas), NULL, "N",
+	  "replicas of each service that can have several", 1, 1000 },
+	{ "to", CONFIG_STRING, offsetof(struct branch_options, to), NULL, "MACHINE",
+	  "run the whole branch on this machine", 0, 0 },
+	{ "copy-secrets", CONFIG_BOOL, offsetof(struct branch_options, copy_secrets), NULL, NULL,
+	  "copy a secret also if an earlier branch of this name had its own", 0, 0 },
+	OPTION_YES(" before copying volumes"),
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_branch = { rows, sizeof(struct branch_options), NULL };
+
+struct branch {
+	struct ployzctl *ctl;
+	const struct branch_options *options;
+	const char *source, *ns;
+	char *what; /* completes "cannot" */
+	struct inventory inventory;
+	const struct head *head; /* of the source */
+	struct lineage lineage;
+	struct pairs env;
+	struct filling filling;
+	struct branch_values values;
+	struct waiting *waiting;
+};
+
+static void branch_clear(struct branch *branch)
+{
+	branch_values_clear(&branch->values);
+	filling_clear(&branch->filling);
+	pairs_free(&branch->env);
+	codec_clear(&lineage_schema, &branch->lineage);
+	inventory_clear(&branch->inventory);
+	free(branch->what);
+}
+
+/* --- the request */
+
+static int take_host(struct lineage *lineage, const char *word)
+{
+	const char *equals = strchr(word, '=');
+	_cleanup_free_ char *old = equals ? xstrndup(word, (size_t)(equals - word)) : NULL;
+
+	if (!equals || !(hostname_valid(old) || streq(old, ROUTE_DEFAULT_HOST)) ||
+	    !hostname_valid(equals + 1))
+		return session_refuse(FAILURE_INVALID,
+				      "write OLD=NEW, such as shop.example=staging.shop.example",
+				      "cannot use --host '%s': not two host names", word);
+	pairs_add(&lineage->hosts, old, equals + 1);
+	return 0;
+}
+
+int branch_take_hosts(char *const *words, struct lineage *lineage)
+{
+	int code = 0;
+
+	for (char *const *word = words; !code && word && *word; word++)
+		code = take_host(lineage, *word);
+	return code || !words ? code : assignment_arguments(words);
+}
+
+static int take_variable(struct pairs *env, const char *word)
+{
+	const size_t length = strcspn(word, "=");
+	_cleanup_free_ char *key = xstrndup(word, length);
+
+	if (!word[length] || !*branch_env_name(key))
+		return session_refuse(FAILURE_INVALID, "write KEY=VALUE or SERVICE/KEY=VALUE",
+				      "cannot use --env '%s': it lacks a name or a value", key);
+	if (!text_is_valid(word, strlen(word)))
+		return session_refuse(FAILURE_INVALID, "correct the variable",
+				      "cannot use --env '%s': not text in UTF-8", key);
+	pairs_add(env, key, word + length + 1);
+	return 0;
+}
+
+static int take_options(struct branch *branch)
+{
+	const struct branch_options *options = branch->options;
+	int code = namespace_argument(branch->ns);
+
+	if (!code && !streq(options->volumes, "copy") && !streq(options->volumes, "fresh"))
+		code = session_refuse(FAILURE_INVALID, "use copy or fresh",
+				      "cannot use --volumes '%s': not a known value",
+				      options->volumes);
+	if (!code && options->to)
+		code = machine_argument(options->to);
+	for (char **word = options->env; !code && word && *word; word++)
+		code = take_variable(&branch->env, *word);
+	if (!code && options->env)
+		code = assignment_arguments(options->env);
+	for (char **path = options->env_files; !code && path && *path; path++)
+		code = branch_values_add_file(&branch->values, *path);
+	return code ? code : branch_take_hosts(options->hosts, &branch->lineage);
+}
+
+static int check_namespaces(struct branch *branch)
+{
+	const struct snapshot_head *source =
+		snapshot_head(branch->inventory.snapshot, branch->source);
+	const struct snapshot_head *taken = snapshot_head(branch->inventory.snapshot, branch->ns);
+	_cleanup_free_ char *hint = NULL;
+
+	if (!source)
+		return namespace_report(branch->source);
+	branch->head = source->head;
+	if (taken && !head_is_empty(taken->head)) {
+		hint = taken == source
+			       ? xstrdup("choose another name")
+			       : xasprintf("choose another name, or first run `ployzctl ns rm "
+					   "%s --volumes`",
+					   branch->ns);
+		return session_refuse(FAILURE_REFUSED, hint, "cannot %s: that namespace exists",
+				      branch->what);
+	}
+	if (!source->head->open || source->head->open->yields)
+		return 0;
+	branch->waiting->repeat = waiting_await(branch->ctl, branch->waiting, branch->source) > 0;
+	if (branch->waiting->repeat || branch->ctl->ended)
+		return await_report(branch->ctl, NULL);
+	hint = lease_next_step(source->head->open->verb, source->head->open->deploy);
+	return session_refuse(FAILURE_LEASE_HELD, hint,
+			      "cannot %s: deploy %s of the source is open", branch->what,
+			      source->head->open->deploy);
+}
+
+static int check_hosts(const struct lineage *lineage, const struct manifest *manifest,
+		       const char *what)
+{
+	_cleanup_free_ char *show =
+		xasprintf("run `ployzctl ns show %s` to list its routes", lineage->source);
+	const bool has_default = lineage_has_host(manifest, ROUTE_DEFAULT_HOST);
+
+	for (size_t i = 0; i < lineage->hosts.count; i++) {
+		const struct pair *host = &lineage->hosts.items[i];
+		_cleanup_free_ char *use_default =
+			xasprintf("for its default route, write --host '*=%s'", host->value);
+
+		if (!lineage_has_host(manifest, host->key))
+			return session_refuse(FAILURE_INVALID, has_default ? use_default : show,
+					      "cannot %s: the source has no route for host %s",
+					      what, host->key);
+		if (lineage_has_host(manifest, host->value))
+			return session_refuse(FAILURE_INVALID, "choose another new name",
+					      "cannot %s: host %s belongs to the source", what,
+					      host->value);
+	}
+	return 0;
+}
+
+static int check_paths(const struct manifest *manifest, const char *what)
+{
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		const struct service *service = &manifest->services[i];
+		const char *path = services_shared_path(service, service);
+
+		if (path)
+			return session_refuse(
+				FAILURE_INVALID,
+				"move that data into a volume, mount it read-only, or deploy a "
+				"file with another path as the new namespace",
+				"cannot %s: service %s would write to the source's host path %s",
+				what, service->name, path);
+	}
+	return 0;
+}
+
+/* The volume of a service with slots is on their machine, even if it was shared before. */
+static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
+					   const char *volume)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		const struct service *spec = manifest_service(manifest, service->name);
+
+		if (spec && service->n_slots && service_mounts(spec, volume))
+			return head_volume(head, volume, service->slots[0].machine);
+	}
+	return head_volume(head, volume, NULL);
+}
+
+static void add_volume(struct branch *branch, const struct manifest *manifest,
+		       const struct volume *volume)
+{
+	const struct head_volume *record = record_of(branch->head, manifest, volume->name);
+	struct lineage *lineage = &branch->lineage;
+
+	if (volume->mode == VOLUME_SHARED)
+		terminal_line(stderr,
+			      "volume %s starts empty: it is shared, so each machine has its "
+			      "own",
+			      volume->name);
+	else if (record && !record->uncommitted)
+		*array_add(lineage->volumes, lineage->n_volumes) = (struct fill){
+			.volume = xstrdup(volume->name),
+			.machine = xstrdup(lineage->machine ? lineage->machine : record->machine),
+			.from = xstrdup(record->machine),
+			.generation = record->generation,
+			.driver = record->driver,
+		};
+}
+
+/* A later deploy of the manifest file names the hosts of the first source. */
+static void inherit(struct lineage *lineage, const struct lineage *parent)
+{
+	lineage->ancestors = lineage_sources(parent);
+	for (size_t i = 0; i < parent->hosts.count; i++) {
+		const char *host = pairs_get(&lineage->hosts, parent->hosts.items[i].value);
+
+		if (host)
+			pairs_add(&lineage->hosts, parent->hosts.items[i].key, host);
+	}
+}
+
+int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
+		 const struct lineage *parent, const char *what)
+{
+	const int code = check_hosts(lineage, manifest, what) ?: check_paths(manifest, what);
+
+	if (!code && parent)
+		inherit(lineage, parent);
+	return code ? code : manifest_file_adapt(manifest, ns, lineage);
+}
+
+static int check_variables(const struct branch *branch, const struct manifest *manifest)
+{
+	_cleanup_free_ char *show =
+		xasprintf("run `ployzctl ns show %s` to list its services", branch->source);
+
+	for (size_t i = 0; i < branch->env.count; i++) {
+		const char *key = branch->env.items[i].key;
+		_cleanup_free_ char *service = xstrndup(key, strcspn(key, "/"));
+
+		if (strchr(key, '/') && !manifest_service(manifest, service))
+			return session_refuse(
+				FAILURE_INVALID, show,
+				"cannot use --env '%s': the source has no service '%s'", key,
+				service);
+	}
+	if (branch->options->env_files)
+		return features_require(branch->ctl, FEATURE_VALUES, "branch --env-file");
+	return branch->env.count ? features_require(branch->ctl, FEATURE_SHIP, "branch --env") : 0;
+}
+
+/* A branch that is made again for newer data must not return to the values of its source. */
+static int set_variables(struct branch *branch, struct manifest *manifest)
+{
+	const struct snapshot_head *removed = snapshot_head(branch->inventory.snapshot, branch->ns);
+	const struct lineage *former = removed ? removed->head->lineage : NULL;
+	const size_t given = branch->env.count;
+	int code = check_variables(branch, manifest);
+
+	if (!code && former && streq(former->source, branch->source) && !branch->options->reset_env)
+		code = branch_variables_read(branch->ctl, removed->head, &branch->env);
+	if (code)
+		return code;
+	for (size_t i = given; i < branch->env.count; i++)
+		if (!pairs_get(&branch->values.given, branch_env_name(branch->env.items[i].key)))
+			terminal_line(stderr,
+				      "variable %s is kept from the removed branch %s; --reset-env "
+				      "leaves it out",
+				      branch->env.items[i].key, branch->ns);
+	branch_env_inherit(&branch->env, &manifest->branch_env);
+	pairs_free(&manifest->branch_env);
+	branch_env_inherit(&manifest->branch_env, &branch->env);
+	return branch_values_read(&branch->values, manifest, branch->head->lineage, given,
+				  branch->options->reset_env);
+}
+
+static int describe(struct branch *branch, struct manifest *manifest)
+{
+	const struct branch_options *options = branch->options;
+	const struct member *member =
+		options->to ? snapshot_member(branch->inventory.snapshot, options->to) : NULL;
+	struct lineage *lineage = &branch->lineage;
+
+	if (options->to && (!member || member->life_cycle == MACHINE_REMOVED))
+		return machine_unknown(options->to);
+	lineage->source = xstrdup(branch->source);
+	lineage->revision = branch->head->revision;
+	lineage->replicas = options->replicas;
+	lineage->has_env = manifest->branch_env.count > 0;
+	lineage->machine = xstrdup(member ? member->id : NULL);
+	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
+		add_volume(branch, manifest, &manifest->volumes[i]);
+	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
+}
+
+/* --- the deploy */
+
+/* Removes the volumes and secrets of a branch that has not committed, unless another command has
+ * taken the name meanwhile. The copies of volumes are removed by their machines. */
+static void undo(struct branch *branch)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = branch->ctl };
+	const struct inventory *inventory = &deletion.inventory;
+	const char *deploy = branch->filling.task.deploy;
+	const struct snapshot_head *at;
+
+	if (lookup_copies(branch->ctl, branch->ns, NULL, INVENTORY_STATES, &deletion.inventory)) {
+		terminal_line(
+			stderr,
+			"warning: namespace %s may still have copied secrets and volumes; see "
+			"`ployzctl secret ls %s` and `ployzctl volume ls %s`",
+			branch->ns, branch->ns, branch->ns);
+		return;
+	}
+	at = snapshot_head(inventory->snapshot, branch->ns);
+	if (at &&
+	    (at->head->n_services || (at->head->open && !streq(at->head->open->deploy, deploy))))
+		return;
+	deletion.sequence = lookup_sequence(inventory, branch->ns);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory->items[i].state == ITEM_UNCOMMITTED &&
+		    streq(inventory->items[i].record->uncommitted, deploy))
+			*array_add(deletion.targets, deletion.n_targets) = &inventory->items[i];
+	if (deletion.n_targets)
+		deletion_run(&deletion);
+	secret_copies_undo(branch->values.copies);
+}
+
+static int execute(struct branch *branch)
+{
+	int code = secret_copies_store(branch->values.copies)
+			   ?: deploy_task_submit(&branch->filling.task);
+
+	/* After any other end, the branch exists or may still commit. */
+	if (code == EXIT_USAGE || code == EXIT_LEASE_HELD || code == EXIT_STALE ||
+	    code == EXIT_FAILED || code == EXIT_NO_QUORUM)
+		undo(branch);
+	if (branch->filling.task.committed)
+		record_store(&branch->values.values);
+	return code;
+}
+
+static int run(struct branch *branch)
+{
+	struct deploy_task *task = &branch->filling.task;
+	int code = lookup_snapshot(branch->ctl, &branch->inventory) ?: check_namespaces(branch);
+
+	*task = (struct deploy_task){ .ctl = branch->ctl,
+				      .verb = VERB_BRANCH,
+				      .subject = SUBJECT_BRANCH,
+				      .lineage = &branch->lineage,
+				      .replan = branch->waiting };
+	if (!code)
+		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
+					branch->what);
+	if (!code)
+		code = set_variables(branch, branch->filling.release->manifest);
+	if (!code)
+		code = describe(branch, branch->filling.release->manifest);
+	if (!code)
+		code = branch_values_apply(&branch->values, branch->options->copy_secrets);
+	if (!code)
+		code = filling_plan(&branch->filling);
+	if (code || branch->ctl->options.dry_run ||
+	    !session_confirm(branch->ctl->options.yes || !branch->lineage.n_volumes,
+			     "Copy the volumes, and start the branch?", branch->what, &code))
+		return code;
+	return execute(branch);
+}
+
+static int attempt(struct ployzctl *ctl, const struct command *command, struct waiting *waiting)
+{
+	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl,
+							 .options = command->options,
+							 .source = command->words[0],
+							 .ns = command->words[1],
+							 .waiting = waiting };
+
+	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
+	branch_values_init(&branch.values, ctl, branch.source, branch.ns);
+	return take_options(&branch) ?: (ctl->bus ? 0 : session_open(ctl)) ?: run(&branch);
+}
+
+int verb_branch(struct ployzctl *ctl, const struct command *command)
+{
+	struct waiting waiting = { 0 };
+	int code;
+
+	do
+		code = attempt(ctl, command, &waiting);
+	while (waiting_repeats(ctl, &waiting));
+	return code;
+}

@@ -1,0 +1,97 @@
+/* `ployzctl promote`: deploys the images of a branch with the manifest of its source. */
+#include "ployzctl/data/volumes/volumes.h"
+
+static const struct config_row rows[] = {
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_WHY("stored with the revision; by default, the branch and its revision"),
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_promote = { rows, 0, NULL };
+
+static void take_images(struct release *source, const struct release *branch)
+{
+	struct pairs digests = { NULL, 0 };
+
+	for (size_t i = 0; i < source->manifest->n_services; i++) {
+		struct service *service = &source->manifest->services[i];
+		const struct service *theirs = manifest_service(branch->manifest, service->name);
+		const char *digest = pairs_get(&(theirs ? branch : source)->digests, service->name);
+
+		if (digest)
+			pairs_add(&digests, service->name, digest);
+		if (!theirs) {
+			terminal_line(stderr, "service %s keeps its image: the branch lacks it",
+				      service->name);
+			continue;
+		}
+		free(service->image);
+		service->image = xstrdup(theirs->image);
+	}
+	pairs_free(&source->digests);
+	source->digests = digests;
+	for (size_t i = 0; i < branch->manifest->n_services; i++)
+		if (!manifest_service(source->manifest, branch->manifest->services[i].name))
+			terminal_line(stderr, "service %s is not promoted: only the branch has it",
+				      branch->manifest->services[i].name);
+}
+
+/* *first is the deploy of the branch that the first attempt has found; the caller frees it. */
+static int promote(struct ployzctl *ctl, const char *ns, const char *source,
+		   struct waiting *waiting, char **first)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(release_freep) struct release *branch = NULL;
+	_cleanup_free_ char *what = xasprintf("promote %s to %s", ns, source);
+	_cleanup_(filling_clear) struct filling filling = {
+		.task = { .ctl = ctl,
+			  .verb = "promote",
+			  .subject = SUBJECT_DEPLOY,
+			  .replan = waiting },
+	};
+	int code = lookup_snapshot(ctl, &inventory);
+	const struct snapshot_head *at = code ? NULL : snapshot_head(inventory.snapshot, ns);
+
+	if (!at)
+		return code ? code : namespace_report(ns);
+	if (!at->head->lineage || !streq(at->head->lineage->source, source))
+		return session_refuse(
+			FAILURE_REFUSED, "run `ployzctl ns ls` to see the source of each branch",
+			"cannot %s: namespace %s is not a branch of %s", what, ns, source);
+	if (*first && !streq(*first, at->head->deploy))
+		return session_refuse(FAILURE_STALE, "test the branch, and " NEXT_REPEAT,
+				      "cannot %s: the branch has changed during the wait", what);
+	if (!*first)
+		*first = xstrdup(at->head->deploy);
+	code = filling_release(ctl, at->head, what, &branch)
+		       ?: filling_redeploy(&filling, &inventory, source, what);
+	if (code)
+		return code;
+	take_images(filling.release, branch);
+	filling.task.approved = true;
+	filling.task.plan_seq = lookup_sequence(&inventory, source);
+	if (!ctl->options.why)
+		ctl->options.why = xasprintf("the images of revision %lld of branch %s",
+					     (long long)at->head->revision, ns);
+	code = filling_plan(&filling);
+	return code || ctl->options.dry_run ? code : deploy_task_submit(&filling.task);
+}
+
+int verb_promote(struct ployzctl *ctl, const struct command *command)
+{
+	const char *ns = command->words[0], *source = command->words[1];
+	const bool has_why = ctl->options.why;
+	_cleanup_free_ char *first = NULL;
+	struct waiting waiting = { 0 };
+	int code = namespace_argument(source) ?: session_open(ctl);
+
+	if (code)
+		return code;
+	do {
+		if (!has_why)
+			free(steal(ctl->options.why));
+		code = promote(ctl, ns, source, &waiting, &first);
+	} while (waiting_repeats(ctl, &waiting));
+	return code;
+}

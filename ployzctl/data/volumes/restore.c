@@ -1,0 +1,461 @@
+/* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
+ * say what will be lost, and deploy with their data. */
+#include "lib/model/rules/salvage.h"
+#include "ployzctl/data/volumes/snapshot-choice.h"
+#include "ployzctl/data/volumes/volumes.h"
+
+struct restore {
+	struct filling filling;
+	struct inventory inventory;
+	char *what;	      /* completes "cannot" */
+	char **losses;	      /* one line for each volume, and the warnings */
+	int64_t generation;   /* of the snapshot that the operator has chosen; 0: none */
+	const char *accepted; /* the value of --accept-loss, or NULL */
+	struct loss loss;
+};
+
+static void restore_clear(struct restore *restore)
+{
+	filling_clear(&restore->filling);
+	inventory_clear(&restore->inventory);
+	strv_free(restore->losses);
+	strbuf_clear(&restore->loss.copies);
+	free(restore->what);
+}
+
+/* Takes ownership of `what`. The deploy is refused if the namespace changes after this. */
+static int begin(struct restore *restore, struct ployzctl *ctl, const char *ns, char *what)
+{
+	int code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &restore->inventory);
+
+	restore->what = what;
+	restore->filling.task = (struct deploy_task){ .ctl = ctl,
+						      .approved = true,
+						      .verb = VERB_RESTORE,
+						      .subject = SUBJECT_VOLUME_RESTORE };
+	if (!code)
+		restore->filling.task.plan_seq = lookup_sequence(&restore->inventory, ns);
+	return code;
+}
+
+static void add_loss(struct restore *restore, const struct inventory_item *snapshot)
+{
+	const struct inventory_item *record =
+		inventory_record(&restore->inventory, snapshot->volume);
+	const struct capture *capture = snapshot->copy->capture;
+	const uint64_t now_usec = time_now_usec();
+	_cleanup_free_ char *age = age_of(capture->taken, now_usec);
+	char *newer =
+		advice_newer(&restore->inventory, snapshot->ns, snapshot->volume, snapshot->copy);
+
+	loss_add(&restore->loss, snapshot, now_usec);
+	if (newer)
+		strv_push(&restore->losses, newer);
+	if (inventory_descent(snapshot) != DESCENT_ANCESTOR)
+		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
+						      capture->name, snapshot->ns, snapshot->volume,
+						      descent_text(inventory_descent(snapshot))));
+	strv_push(
+		&restore->losses,
+		xasprintf("volume %s/%s returns to its data of %s (%s old, %s) and loses all later "
+			  "writes%s%s",
+			  snapshot->ns, snapshot->volume, capture->taken ? capture->taken : "-",
+			  age ? age : "-", capture->name,
+			  record && record->copy ? "; its current data is kept until it is pruned, "
+						   "on machine "
+						 : "",
+			  record && record->copy ? record->machine : ""));
+}
+
+/* leased refuses the same; this check comes before the question. */
+static int check_descent(const struct restore *restore, const struct inventory_item *item)
+{
+	_cleanup_free_ char *hint = NULL;
+
+	if (restore->generation || !choice_needs_generation(item))
+		return 0;
+	hint = descent_snapshot_step(item->copy, item->machine);
+	lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS);
+	return session_refuse(FAILURE_REFUSED, hint, "cannot %s: the standby on machine %s %s",
+			      restore->what, item->machine, descent_text(inventory_descent(item)));
+}
+
+static int add_at_home(struct restore *restore, const struct inventory_item *snapshot)
+{
+	const struct inventory_item *record =
+		inventory_record(&restore->inventory, snapshot->volume);
+	const char *machine = choice_machine(record, snapshot);
+	_cleanup_free_ char *hint = NULL;
+	int code = check_descent(restore, snapshot);
+
+	if (code)
+		return code;
+	if (machine) {
+		add_loss(restore, snapshot);
+		filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
+		return 0;
+	}
+	hint = advice_offer(&restore->inventory, record, NULL);
+	if (!hint)
+		hint = xasprintf(
+			"start that machine; if it is dead, first run `ployzctl machine rm "
+			"--force %s`",
+			record->machine);
+	return session_refuse(FAILURE_UNREACHABLE, hint,
+			      "cannot %s: machine %s, which has volume %s, does not answer",
+			      restore->what, record->machine, record->volume);
+}
+
+/* Returns the epoch of the snapshot that a fill reads. */
+static int64_t epoch_of(const struct restore *restore, const struct fill *fill)
+{
+	for (size_t i = 0; i < restore->inventory.n_items; i++) {
+		const struct inventory_item *item = &restore->inventory.items[i];
+
+		if (streq(item->volume, fill->volume) && streq(item->machine, fill->from) &&
+		    item->generation == fill->generation)
+			return descent_epoch(item->copy);
+	}
+	return 0;
+}
+
+static void warn_of_instants(struct restore *restore, const char *ns)
+{
+	const struct deploy_task *task = &restore->filling.task;
+
+	for (size_t i = 1; i < task->n_fills; i++) {
+		if (epoch_of(restore, &task->fills[i]) == epoch_of(restore, &task->fills[0]))
+			continue;
+		strv_push(&restore->losses,
+			  xasprintf("warning: the copies of volumes %s and %s are of different "
+				    "instants, so their data may not match; `ployzctl volume "
+				    "standby %s --on MACHINE` takes all at one instant",
+				    task->fills[0].volume, task->fills[i].volume, ns));
+		return;
+	}
+}
+
+static bool has_volume_to_fill(const struct restore *restore, const char *machine)
+{
+	const struct deploy_task *task = &restore->filling.task;
+
+	for (size_t i = 0; i < task->n_fills; i++) {
+		const struct inventory_item *record =
+			inventory_record(&restore->inventory, task->fills[i].volume);
+
+		if (record && streq(record->machine, machine))
+			return true;
+	}
+	return false;
+}
+
+static void warn_of_silence(struct restore *restore)
+{
+	for (size_t i = 0; i < restore->inventory.n_machines; i++) {
+		const struct inventory_machine *machine = &restore->inventory.machines[i];
+
+		if (!machine->listed && !has_volume_to_fill(restore, machine->id))
+			strv_push(&restore->losses,
+				  xasprintf("warning: machine %s does not answer, and may have a "
+					    "newer standby",
+					    machine->id));
+	}
+}
+
+static int refuse_loss(const struct restore *restore)
+{
+	_cleanup_free_ char *age = loss_age(restore->loss.age_usec);
+	_cleanup_free_ char *loss = loss_text(&restore->loss, age);
+	_cleanup_free_ char *hint =
+		xasprintf("if the machine cannot return and these writes may be "
+			  "lost, repeat the command with --accept-loss %s",
+			  loss);
+
+	return session_refuse(FAILURE_STALE, hint,
+			      "cannot %s: it loses the writes of the last %s, and this loss was "
+			      "not accepted",
+			      restore->what, age);
+}
+
+static int finish(struct restore *restore, const char *question)
+{
+	const struct global_options *options = &restore->filling.task.ctl->options;
+	int code = filling_plan(&restore->filling);
+
+	if (!code && restore->filling.task.to)
+		code = mistakes_confirm_rollback(&restore->filling.task);
+	if (code)
+		return code;
+	if (streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
+		warn_of_instants(restore, restore->filling.task.plan->ns);
+		warn_of_silence(restore);
+	}
+	for (char **line = restore->losses; line && *line; line++)
+		terminal_line(stderr, "%s", *line);
+	if (restore->accepted && !loss_is_accepted(&restore->loss, restore->accepted))
+		return refuse_loss(restore);
+	if (options->dry_run ||
+	    !session_confirm(options->yes || restore->accepted, question, restore->what, &code))
+		return code;
+	return deploy_task_submit(&restore->filling.task);
+}
+
+/* A machine that does not answer may have what was not found. */
+static int not_found(const struct restore *restore, const char *ns, const char *hint,
+		     const char *reason)
+{
+	_cleanup_free_ char *list =
+		xasprintf("run `ployzctl volume ls %s` to list the snapshots", ns);
+
+	lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS);
+	return session_refuse(FAILURE_NOT_FOUND, hint ? hint : list, "cannot %s: %s", restore->what,
+			      reason);
+}
+
+/* --- volume restore */
+
+struct restore_options {
+	int64_t generation;
+};
+static const struct config_row rows[] = {
+	{ "generation", CONFIG_INT, offsetof(struct restore_options, generation), NULL, "N",
+	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
+	OPTION_YES(""),
+	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
+	CONFIG_END,
+};
+const struct verb_options options_volume_restore = { rows, sizeof(struct restore_options), NULL };
+
+/* A machine that does not answer may have a part of the snapshot. */
+static int check_others(struct restore *restore, const char *name)
+{
+	for (size_t i = 0; i < restore->inventory.n_items; i++) {
+		const struct inventory_item *item = &restore->inventory.items[i];
+
+		if (!item->record ||
+		    inventory_snapshot(&restore->inventory, item->volume, name, NULL))
+			continue;
+		if (item->state == ITEM_UNREACHABLE)
+			return session_refuse(
+				FAILURE_UNREACHABLE,
+				"start that machine, or restore single volumes with NS/VOLUME",
+				"cannot %s: machine %s, which has volume %s, does not answer",
+				restore->what, item->machine, item->volume);
+		strv_push(&restore->losses,
+			  xasprintf("volume %s/%s has no such snapshot, and keeps its current data",
+				    item->ns, item->volume));
+	}
+	return 0;
+}
+
+static int restore_named(struct ployzctl *ctl, const struct restore_options *options,
+			 const char *ns, const char *volume, const char *name)
+{
+	_cleanup_(restore_clear) struct restore restore = { .generation = options->generation };
+	const struct inventory *inventory = &restore.inventory;
+	int code = begin(&restore, ctl, ns,
+			 xasprintf("restore %s%s%s from snapshot %s", ns, volume ? "/" : "",
+				   volume ? volume : "", name));
+
+	for (size_t i = 0; !code && i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (restore.generation && restore.filling.task.n_fills)
+			break;
+		if (choice_is_named(inventory, item, volume, name, restore.generation))
+			code = add_at_home(&restore, item);
+	}
+	if (!code && !restore.losses)
+		code = not_found(&restore, ns, NULL, "there is no such snapshot");
+	if (!code && !volume)
+		code = check_others(&restore, name);
+	if (!code)
+		code = filling_redeploy(&restore.filling, inventory, ns, restore.what);
+	return code ? code : finish(&restore, "Stop the services, and replace their data?");
+}
+
+int verb_volume_restore(struct ployzctl *ctl, const struct command *command)
+{
+	const struct restore_options *options = command->options;
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	int code = options->generation ? lookup_argument(command->words[0], &ns, &volume)
+				       : lookup_target(command->words[0], &ns, &volume);
+
+	if (!code)
+		code = session_open(ctl);
+	return code ? code : restore_named(ctl, options, ns, volume, command->words[1]);
+}
+
+/* --- rollback --with-data */
+
+/* The service has continued after a failed attempt, so that snapshot lacks the later writes. */
+static int refuse_without_snapshot(const struct restore *restore, const struct revision *revision)
+{
+	const struct inventory_item *failed =
+		choice_of_deploy(&restore->inventory, revision->number, NULL);
+	const char *ns = revision->content->ns;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!failed)
+		return not_found(restore, ns, NULL,
+				 "no deploy with `snapshot: before-deploy` has left a snapshot of "
+				 "that revision, and a scale takes none");
+	hint = xasprintf("to use the older one of a deploy that failed at %s, run `ployzctl "
+			 "rollback %s --to %lld`, and then `ployzctl volume restore %s %s`",
+			 failed->copy->capture->taken ?: "-", ns, (long long)revision->number, ns,
+			 failed->copy->capture->name);
+	return not_found(restore, ns, hint,
+			 "the deploy that replaced that revision has left no snapshot");
+}
+
+/* A failed attempt may have damaged the data before the last one took its snapshot. */
+static void name_earlier(struct restore *restore, int64_t revision, const char *name)
+{
+	for (size_t i = 0; i < restore->inventory.n_items; i++) {
+		const struct inventory_item *item = &restore->inventory.items[i];
+		const struct capture *capture =
+			item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
+
+		if (capture && capture->kind == CAPTURE_DEPLOY && capture->revision == revision &&
+		    !streq(capture->name, name))
+			strv_push(
+				&restore->losses,
+				xasprintf("warning: an earlier deploy failed at %s; if it damaged "
+					  "the data, then run `ployzctl volume restore %s/%s %s`",
+					  capture->taken ? capture->taken : "-", item->ns,
+					  item->volume, capture->name));
+	}
+}
+
+static int add_of_revision(struct restore *restore, const struct release *release,
+			   const struct release *current, const char *name,
+			   const struct volume *volume)
+{
+	const struct inventory_item *item =
+		inventory_snapshot(&restore->inventory, volume->name, name, NULL);
+	_cleanup_free_ char *reason = xasprintf("volume %s lacks snapshot %s", volume->name, name);
+
+	if (item)
+		return add_at_home(restore, item);
+	if (choice_expects_snapshot(release, current, volume))
+		return not_found(restore, release->ns, NULL, reason);
+	strv_push(&restore->losses, xasprintf("volume %s/%s has no such snapshot, and keeps its "
+					      "current data",
+					      release->ns, volume->name));
+	return 0;
+}
+
+int restore_revision(struct ployzctl *ctl, const struct revision *revision,
+		     const struct release *current)
+{
+	_cleanup_(restore_clear) struct restore restore = { 0 };
+	struct deploy_task *task = &restore.filling.task;
+	const struct release *release = revision->content;
+	int code = begin(&restore, ctl, release->ns,
+			 xasprintf("roll back namespace %s to revision %lld with its data",
+				   release->ns, (long long)revision->number));
+	const struct inventory_item *item =
+		choice_of_deploy(&restore.inventory, revision->number, revision->successor);
+	const struct capture *capture = item ? item->copy->capture : NULL;
+
+	for (size_t i = 0; capture && !code && i < release->manifest->n_volumes; i++)
+		code = add_of_revision(&restore, release, current, capture->name,
+				       &release->manifest->volumes[i]);
+	if (code)
+		return code;
+	if (!capture || !task->n_fills)
+		return refuse_without_snapshot(&restore, revision);
+	name_earlier(&restore, capture->revision, capture->name);
+	task->verb = "rollback";
+	task->manifest = release->manifest;
+	task->digests = &release->digests;
+	task->to = revision->number;
+	return finish(&restore, "Roll back the services and their data?");
+}
+
+/* --- migrate --from-standby */
+
+/* Without a machine, the newest standby chooses one. */
+static int check_standby(struct restore *restore, const char *ns, const char *service,
+			 const char *volume, const char **machine)
+{
+	const struct inventory_item *record = inventory_record(&restore->inventory, volume);
+	const struct inventory_item *item =
+		inventory_snapshot(&restore->inventory, volume, STANDBY_NAME, *machine);
+	_cleanup_free_ char *reason =
+		xasprintf("volume %s has no standby%s%s", volume, *machine ? " on machine " : "",
+			  *machine ? *machine : "");
+	_cleanup_free_ char *hint = xasprintf(
+		"to keep all its data, run `ployzctl migrate %s/%s --to MACHINE`", ns, service);
+
+	if (record && volume_copy_is_complete(record->copy))
+		return session_refuse(FAILURE_REFUSED, hint,
+				      "cannot %s: machine %s answers, and has volume %s",
+				      restore->what, record->machine, volume);
+	if (!item) {
+		_cleanup_free_ char *offer =
+			record ? advice_offer(&restore->inventory, record, NULL) : NULL;
+
+		return not_found(restore, ns, offer, reason);
+	}
+	*machine = item->machine;
+	add_loss(restore, item);
+	return check_descent(restore, item);
+}
+
+/* `volumes` is the service's group, and `machine` may be NULL. */
+static int add_standbys(struct restore *restore, const char *ns, const struct service *service,
+			char *const *volumes, const char *machine)
+{
+	struct deploy_task *task = &restore->filling.task;
+	const struct head *head = snapshot_head(restore->inventory.snapshot, ns)->head;
+	const struct inventory_item first = { .ns = ns,
+					      .volume = volumes[0],
+					      .head = head,
+					      .record = head_volume(head, volumes[0], NULL) };
+	_cleanup_free_ struct salvage_machine *machines = NULL;
+	struct salvage salvage = advice_salvage(&restore->inventory, &first, NULL, &machines);
+	struct salvage_choice choice = { .service = service };
+	int code = 0;
+
+	salvage.manifest = task->manifest;
+	choice.machine = salvage_failover_machine(&salvage, service);
+	if (!machine && choice.machine)
+		machine = choice.machine->member->id;
+	for (; !code && *volumes; volumes++)
+		code = check_standby(restore, ns, service->name, *volumes, &machine);
+	if (code)
+		return code;
+	for (size_t i = 0; i < salvage.n_machines; i++)
+		if (streq(machines[i].member->id, machine))
+			choice.machine = &machines[i];
+	task->fills = salvage_fills(&salvage, &choice, &task->n_fills);
+	return 0;
+}
+
+int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine,
+		    const char *accepted)
+{
+	_cleanup_(restore_clear) struct restore restore = { .accepted = accepted };
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *show = xasprintf("run `ployzctl ns show %s`", ns);
+	const struct manifest *manifest;
+	int code = begin(&restore, ctl, ns,
+			 xasprintf("continue service %s/%s on a standby", ns, service));
+
+	if (!code)
+		code = filling_redeploy(&restore.filling, &restore.inventory, ns, restore.what);
+	if (code)
+		return code;
+	manifest = restore.filling.release->manifest;
+	volumes = salvage_group(manifest, manifest_service(manifest, service));
+	if (!volumes)
+		return session_refuse(FAILURE_NOT_FOUND, show, "cannot %s: %s", restore.what,
+				      manifest_service(manifest, service)
+					      ? "it mounts no volume that can have one"
+					      : "there is no such service");
+	code = add_standbys(&restore, ns, manifest_service(manifest, service), volumes,
+			    machine ? lookup_machine(ctl, &restore.inventory, machine) : NULL);
+	return code ? code : finish(&restore, "Continue with the data of the standby?");
+}
