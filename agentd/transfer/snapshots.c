@@ -3,7 +3,7 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 static void answer_state(struct bus_call *call, enum step_state state)
 {

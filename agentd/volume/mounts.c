@@ -2,7 +2,7 @@
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 void mounts_choose(const struct service *service, const struct head *head, const char *machine,
 		   struct pairs *generations)

@@ -3,7 +3,7 @@
 #include "agentd/volume/volume.h"
 #include "agentd/agentd.h"
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 struct volume_check {
 	struct agentd *agentd;

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/move-site.h"
 
 static enum phase_result poll_side(struct rollout *r, struct move *move, enum side which)

@@ -3,7 +3,7 @@
  * was asked to. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 /* A longer copy of a spare continues without the rollout, so that a rollback gets the lease. */
 #define SPARES_USEC (10 * 1000000ull)

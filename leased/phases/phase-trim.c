@@ -5,7 +5,7 @@
  * A failure is only reported: the rollout has done what it was asked to. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 /* Returns false while the command is pending. */
 static bool has_ended(struct rollout *r, const struct rpc *rpc, const char *volume)

@@ -1,7 +1,7 @@
 /* Plans and describes the snapshots that a rollout takes, on request or before a deploy (pure). */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 #define DEPLOY_ID_CHARACTERS \
 	4 /* in the name of a snapshot; attempts at a revision differ in them */

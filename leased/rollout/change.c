@@ -1,8 +1,8 @@
 /* Decides whether volumes may be removed or adopted, and builds the commit that does so (pure). */
 #include "leased/rollout/change.h"
 
-#include "lib/model/rules/descent.h"
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/copy-ranking.h"
 
 /* --- the request */
 

@@ -1,7 +1,7 @@
 /* Builds the next entries of a namespace's log (pure). */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/hostname.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"

@@ -6,7 +6,7 @@
 #include "lib/model/manifest/derived.h"
 #include "lib/model/namespace/approval.h"
 #include "lib/model/namespace/takeover.h"
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 /* The result borrows from the rollout. */
 static struct plan_request request_for(const struct rollout *r, uint64_t head)

@@ -2,7 +2,7 @@
  * are ready and before its candidates start. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 #define SHORT_RUN_USEC (10 * 1000000ULL)
 

@@ -2,7 +2,7 @@
  * reported when they were fenced (pure). */
 #include "leased/rollout/rollout.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 const struct volume_copy *standbys_next(const struct participant *p, const char *volume,
 					size_t *cursor)

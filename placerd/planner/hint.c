@@ -1,7 +1,7 @@
 /* Hint (pure): words the next step for a slot or a volume that a machine cannot take. */
 #include "placerd/planner/relocation.h"
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 char *hint_redeploy(const struct planning *planning, const char *purpose)
 {

@@ -1,7 +1,7 @@
 /* Spares (pure): plans the copies that put each image without a registry on two machines. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/spare.h"
 
 #define TARGETS_MAX 3		     /* machines that are tried for one copy */

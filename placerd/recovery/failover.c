@@ -3,7 +3,7 @@
 
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/rules/move-check.h"
-#include "lib/model/rules/refit-data.h"
+#include "lib/model/rules/restore-data.h"
 
 void failover_begin(struct failover *ret, struct scenario *scenario, struct namespace_view *view)
 {

@@ -5,7 +5,7 @@
 #define PLOYZ_PLACERD_RECOVERY_H
 
 #include "lib/model/recovery/risk.h"
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 #include "placerd/planner/planner.h"
 
 /* The cluster as it is; all fields are borrowed. */

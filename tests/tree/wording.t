@@ -34,7 +34,7 @@ lib/store/stream-health.c: "disk quota exceeded"
 lib/store/stream-health.c: "failed to be ready for connections"
 lib/store/stream-health.c: "no space left on device"
 meshd/store/snapshot.c: "archive/tar"
-ployzctl/client/workload/shortfall-state.c: "timed out"
+ployzctl/client/workload/workload-state.c: "timed out"
 END
 # shellcheck disable=SC2046 # a list of files
 is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed timerd -name '*.[ch]' ! -name older-text.c) |

@@ -5,7 +5,7 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 /* A target needs this much space beyond the volumes, and a twentieth of their size, because they
  * grow during the copy and file systems differ. */

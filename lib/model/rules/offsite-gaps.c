@@ -2,7 +2,7 @@
 #include "lib/model/rules/offsite-gaps.h"
 
 #include "lib/base/base.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/mounts.h"
 
 bool offsite_is_earlier(const struct offsite_state *state, const char *ns,

@@ -8,7 +8,7 @@
 #define PLOYZ_MODEL_REWIND_H
 
 #include "lib/model/recovery/offsite.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 #define REWIND_OFFSITE "/offsite" /* the site of backups; no machine has this id */
 

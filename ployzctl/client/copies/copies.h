@@ -4,8 +4,8 @@
 #ifndef PLOYZ_PLOYZCTL_VOLUME_H
 #define PLOYZ_PLOYZCTL_VOLUME_H
 
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/rewind.h"
-#include "lib/model/rules/salvage.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 /* --- inventory.c (pure): joins the records in the heads with the copies on the machines */

@@ -1,9 +1,9 @@
 /* Chooses the machines for `ployzctl volume standby` without --on. */
 #include "lib/daemon/disk.h"
 #include "lib/model/cluster/usage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/domain.h"
 #include "lib/model/rules/move-check.h"
-#include "lib/model/rules/salvage.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 /* Volumes that a failover needs on one machine. */

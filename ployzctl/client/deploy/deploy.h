@@ -8,7 +8,7 @@
 #include "ployzctl/client/diagnosis/records.h"
 #include "ployzctl/client/gateway/gateway.h"
 #include "ployzctl/client/values/values.h"
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 #include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/core.h"
 

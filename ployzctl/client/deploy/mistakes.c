@@ -1,7 +1,7 @@
 /* Warns and asks before a deploy or a rollback that is probably a mistake. */
 #include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/mounts.h"
-#include "lib/model/rules/salvage.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/core/older.h"
 

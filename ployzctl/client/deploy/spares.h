@@ -3,7 +3,7 @@
 #ifndef PLOYZ_PLOYZCTL_SPARES_H
 #define PLOYZ_PLOYZCTL_SPARES_H
 
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 /* Adds a note for each missing copy, and for each check that has failed. Returns 0 or -EINTR. */
 int spares_note(const struct census *census, struct problem_list *notes);

@@ -9,7 +9,7 @@
 #include "lib/store/timetable.h"
 #include "ployzctl/client/diagnosis/records.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 #include "ployzctl/core/core.h"
 
 /* The result of querying one daemon of one machine. */

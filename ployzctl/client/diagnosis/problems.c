@@ -3,7 +3,7 @@
 #include "lib/model/cluster/store.h"
 #include "lib/model/gateway/trust.h"
 #include "lib/model/recovery/risk.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/support.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/cluster/access/access.h"

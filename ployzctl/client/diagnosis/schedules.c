@@ -1,7 +1,7 @@
 /* Describes the runs of schedules, and finds their problems for `status` and `doctor` (pure). */
 #include <time.h>
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/workload/coverage.h"
 

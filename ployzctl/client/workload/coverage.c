@@ -1,7 +1,7 @@
 /* Decides which volumes `volume standby --all` covers (pure). */
 #include "ployzctl/client/workload/coverage.h"
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 static bool refreshes(const struct schedule_record *schedule, const char *ns, const char *volume)
 {

@@ -1,6 +1,6 @@
 /* Fits the namespaces of a backup to the machines of this cluster (pure). A manifest changes only
  * where it could not be deployed otherwise, and the plan names each change. */
-#include "lib/model/rules/concession.h"
+#include "lib/model/rules/reduction.h"
 #include "ployzctl/data/offsite/restore.h"
 
 /* Returns the member (borrowed) if it can take volumes and instances now, or NULL. */

@@ -1,6 +1,6 @@
 /* Prints the plan of a restore, and what the operator must do after it. */
 #include "lib/model/cluster/alert.h"
-#include "lib/model/rules/concession.h"
+#include "lib/model/rules/reduction.h"
 #include "ployzctl/data/offsite/restore.h"
 
 static int64_t bytes_of(const struct restored_volume *volume)

@@ -6,7 +6,7 @@
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/recovery/risk.h"
 #include "lib/model/recovery/unfinished.h"
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 #include "ployzctl/data/offsite/offsite.h"
 
 enum arrival {

@@ -2,7 +2,7 @@
  * on another. */
 #include <time.h>
 
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 /* The change to which a refresh has yielded takes the lease in this time. */

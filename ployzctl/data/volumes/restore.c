@@ -1,6 +1,6 @@
 /* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
  * say what will be lost, and deploy with their data. */
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/data/volumes/snapshot-choice.h"
 #include "ployzctl/data/volumes/volumes.h"
 

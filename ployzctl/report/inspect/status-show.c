@@ -3,7 +3,7 @@
 
 #include "lib/model/cluster/store.h"
 #include "lib/model/recovery/offsite.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "ployzctl/core/older.h"
 #include "ployzctl/report/inspect/inspect.h"
 

@@ -4,7 +4,7 @@
 #define PLOYZ_PLOYZCTL_TRACE_H
 
 #include "lib/store/claims.h"
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 /* --- trace-url.c (pure) */
 

@@ -3,7 +3,7 @@
 #include "lib/model/cluster/store.h"
 #include "lib/model/gateway/tls.h"
 #include "lib/model/gateway/traffic.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "ployzctl/report/monitor/monitor.h"
 
 enum family {

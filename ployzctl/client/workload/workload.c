@@ -1,5 +1,5 @@
 /* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/recovery/offsite.h"
 

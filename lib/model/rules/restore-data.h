@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_REFIT_DATA_H
 #define PLOYZ_MODEL_REFIT_DATA_H
 
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 struct refit_data {
 	enum refit_source kind;

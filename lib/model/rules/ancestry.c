@@ -1,12 +1,12 @@
 /* Orders the snapshots of a volume by the log, and finds from which of them its data descends
  * (pure). */
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 #include <string.h>
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 /* A deploy gives a new copy the first generation above its epoch that is free. */
 int64_t descent_first_epoch(int64_t generation)

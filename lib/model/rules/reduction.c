@@ -1,5 +1,5 @@
 /* Reduces the reservations and the replicas of a restored service that does not fit (pure). */
-#include "lib/model/rules/concession.h"
+#include "lib/model/rules/reduction.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Tests which data a restore gives to the volume shop/data, whose record names machine a. */
-#include "lib/model/rules/refit-data.h"
+#include "lib/model/rules/restore-data.h"
 
 #include "tests/lib/words.h"
 

@@ -1,9 +1,9 @@
 /* Decides whether a restore gives a volume its backup, its standby, no data or no change (pure). */
-#include "lib/model/rules/refit-data.h"
+#include "lib/model/rules/restore-data.h"
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 const struct head_volume *refit_record(const struct refit_input *input, const char *volume)
 {

@@ -1,7 +1,7 @@
 /* Chooses the machine of each restored volume, and adapts the manifest (pure).
  *
  * Each attempt starts from the original manifest, so it keeps only the changes that it needs. */
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,9 +9,9 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/problem/next.h"
-#include "lib/model/rules/concession.h"
 #include "lib/model/rules/move-check.h"
-#include "lib/model/rules/refit-data.h"
+#include "lib/model/rules/reduction.h"
+#include "lib/model/rules/restore-data.h"
 
 enum stage {
 	STAGE_STRICT,	/* each machine is tried with the services as they are */

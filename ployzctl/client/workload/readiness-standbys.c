@@ -1,8 +1,8 @@
 /* Finds the standbys on which a failover could not continue, the copies that show a failover
  * which the store has lost, and the volumes that have gone back in time (pure). */
 #include "lib/model/rules/rewind.h"
-#include "ployzctl/client/workload/census.h"
 #include "ployzctl/client/workload/coverage.h"
+#include "ployzctl/client/workload/workload.h"
 
 #define RECENT_USEC (30 * 1000000ULL)
 

@@ -1,5 +1,5 @@
 /* Tests the order of snapshots, and from which of them a volume descends. */
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

@@ -1,5 +1,5 @@
 /* Looks up what a census knows about a machine or an instance (pure). */
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/rules/fallback.h"
 

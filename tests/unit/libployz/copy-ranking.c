@@ -1,6 +1,6 @@
 /* Tests which copy is offered for a lost volume, and with which command. */
 #include "lib/model/recovery/offsite.h"
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Tests the ranking of copies against random histories, in which each copy knows its writes. */
 #include "lib/model/recovery/offsite.h"
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

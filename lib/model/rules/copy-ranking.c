@@ -3,7 +3,7 @@
  * Each copy records the epoch up to which it has the volume's writes. That epoch is inferred only
  * for a copy of an earlier release, and for one whose machine was away when it was replaced. Clocks
  * differ, so they only place a backup that the log cannot place. */
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"

@@ -2,8 +2,8 @@
  */
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/move-check.h"
-#include "lib/model/rules/salvage.h"
 
 char *salvage_describe(const struct salvage_choice *choice)
 {

@@ -1,5 +1,5 @@
 /* Tests the comparison of what a manifest asks for with what the machines run. */
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 #include "tests/tap.h"
 
 #define MACHINES 3

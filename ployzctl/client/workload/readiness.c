@@ -1,8 +1,8 @@
 /* Compares what the manifests ask for with what the machines run, and describes each shortfall and
  * its next step (pure). */
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/domain.h"
-#include "lib/model/rules/salvage.h"
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 #define REDEPLOY "`ployzctl rollback %s --to %lld` (the current revision)"
 

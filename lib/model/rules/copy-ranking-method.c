@@ -1,7 +1,7 @@
 /* Decides with which commands a lost volume continues on one of its copies (pure). */
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 /* Returns the machine of the record, or NULL if that is not a member. */
 static const struct salvage_machine *home_of(const struct salvage *s)

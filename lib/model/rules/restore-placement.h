@@ -4,7 +4,7 @@
 #define PLOYZ_MODEL_REFIT_H
 
 #include "lib/model/namespace/plan.h"
-#include "lib/model/rules/salvage.h"
+#include "lib/model/rules/copy-ranking.h"
 
 /* Followed by a backup's id, it names the snapshots and the imports that are made from it. */
 #define RESTORATION_LABEL "offsite-"

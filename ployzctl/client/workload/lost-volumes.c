@@ -1,7 +1,7 @@
 /* Finds the copies on which the lost volumes of a census can continue (pure). */
+#include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/mounts.h"
-#include "lib/model/rules/salvage.h"
-#include "ployzctl/client/workload/census.h"
+#include "ployzctl/client/workload/workload.h"
 
 /* An operator without a key gets no list of copies, but the status shows the standbys. Returns
  * `room` with borrowed copies, or NULL if the machine has none. */

@@ -4,7 +4,7 @@
 
 #include "lib/model/cluster/machine.h"
 #include "lib/model/manifest/manifest.h"
-#include "lib/model/rules/descent.h"
+#include "lib/model/rules/ancestry.h"
 
 /* The step for a program that does not know all copies; it takes the namespace and the volume. */
 #define NEXT_SALVAGE                                                                             \

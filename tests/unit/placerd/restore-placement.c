@@ -1,5 +1,5 @@
 /* Tests how the restore of volumes is fitted to the machines, with the real planner. */
-#include "lib/model/rules/refit.h"
+#include "lib/model/rules/restore-placement.h"
 
 #include "lib/model/namespace/assumption.h"
 #include "tests/lib/world.h"
