@@ -136,12 +136,12 @@ static void on_polled(struct poll *result, void *userdata)
 	/* A gateway or resolver may have seen entries that were lost before meshd polled them. */
 	bool forced = request->force && verdict.state == STORE_GOOD;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	bool disputed;
+	bool has_objection;
 
 	accepting->polling = NULL;
 	store_failure(&verdict, known, meshd->init, poll, &failure);
-	disputed = verdict.state == STORE_GOOD && dispute_refuse(meshd, &failure) < 0;
-	if (!store_is_error(verdict.state) && !forced && !disputed) {
+	has_objection = verdict.state == STORE_GOOD && objections_refuse(meshd, &failure) < 0;
+	if (!store_is_error(verdict.state) && !forced && !has_objection) {
 		if (!failure_is_set(&failure))
 			failure_set(&failure, FAILURE_REFUSED,
 				    "if `ployzctl status` shows a gateway or resolver that reports "
@@ -152,7 +152,7 @@ static void on_polled(struct poll *result, void *userdata)
 	}
 	accepting->foreign = verdict.state == STORE_FOREIGN;
 	accepting->generation = store_accept_generation(known, poll);
-	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));)
+	for (const struct map_item *i = NULL; (i = objections_next(meshd, i));)
 		accepting->generation = MAX2(accepting->generation,
 					     ((const struct objection *)i->value)->generation + 1);
 	lost_accept(meshd, accepting->generation);

@@ -286,7 +286,7 @@ static void watch_on(struct meshd *meshd)
 {
 	timer_arm(meshd->timer,
 		  servers_error(meshd) || awaits_rebuild(meshd) || poll_is_paused(meshd->poll) ||
-				  meshd->tracker->behind || dispute_next(meshd, NULL) ||
+				  meshd->tracker->behind || objections_next(meshd, NULL) ||
 				  failure_is_set(&meshd->excluded)
 			  ? WATCH_ERROR_USEC
 			  : poll_usec(meshd, WATCH_USEC));

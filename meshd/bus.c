@@ -83,7 +83,7 @@ static json_t *status(void *userdata)
 
 int meshd_serve(struct meshd *meshd)
 {
-	/* The other changes use require_undisputed_store(), or are a way out of a loss. */
+	/* The other changes use require_store_without_objection(), or are a way out of a loss. */
 	static const enum subject_id writers[] = { SUBJECT_OPERATOR_ADD, SUBJECT_OPERATOR_RM,
 						   SUBJECT_OPERATOR_ROTATE, SUBJECT_INVITE_RM,
 						   SUBJECT_COUNT };

@@ -511,7 +511,7 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 		return;
 	}
 	if (require_local_store(meshd, &failure) < 0 ||
-	    require_undisputed_store(meshd, &failure) < 0) {
+	    require_store_without_objection(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}

@@ -513,7 +513,7 @@ static bool retires_objector(const struct meshd *meshd, struct bus_call *call)
 	const struct machine_state *state = bus_call_request(call);
 
 	return bus_call_subject(call) == SUBJECT_MACHINE_STATE &&
-	       dispute_is_from(meshd, state->machine);
+	       objections_include(meshd, state->machine);
 }
 
 void machine_serve(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -523,7 +523,7 @@ void machine_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	struct machine_change *change;
 
 	if (require_good_store(meshd, &failure) < 0 ||
-	    (!retires_objector(meshd, call) && dispute_refuse(meshd, &failure) < 0)) {
+	    (!retires_objector(meshd, call) && objections_refuse(meshd, &failure) < 0)) {
 		bus_call_fail(call, &failure);
 		return;
 	}

@@ -214,7 +214,7 @@ struct tracker {
 	unsigned isolated_restarts;
 	struct failure error; /* error from applying the note, if any */
 
-	struct map objections;	 /* dispute.c: machine → struct objection */
+	struct map objections;	 /* objections.c: machine → struct objection */
 	struct check *checks[2]; /* verify.c: by enum verify_depth; NULL: none yet */
 	struct repair repair;
 	/* The generation in which a stream of a single store has unreadable entries, or 0. */

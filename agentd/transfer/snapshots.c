@@ -218,7 +218,7 @@ static bool is_rival(const struct volume_copy *copy, const struct volume_order *
 {
 	return copy->state == COPY_KEPT && streq(copy->ns, order->command.ns) &&
 	       streq(copy->volume, order->volume) && copy->capture->kind == order->capture->kind &&
-	       descent_of(order->record, copy) == DESCENT_ANCESTOR;
+	       ancestry_of(order->record, copy) == ANCESTRY_ANCESTOR;
 }
 
 /* The attempts to replace one revision count once: a failed one may have damaged the data, so the

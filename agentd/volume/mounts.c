@@ -113,7 +113,7 @@ char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy)
 char *mounts_hint(const struct volume_copy *copy)
 {
 	if (copy->state == COPY_REPLACED || copy->state == COPY_KEPT)
-		return xasprintf(NEXT_SALVAGE, copy->ns, copy->volume);
+		return xasprintf(NEXT_SHOW_COPIES, copy->ns, copy->volume);
 	/* The ranking is only for a lost volume, and a copy in an unsettled move is not lost. */
 	return xasprintf(
 		"find the standby or the newest copy with `ployzctl volume ls %s`, record it with "
@@ -164,7 +164,7 @@ int mounts_permit(const struct agentd *agentd, const struct agent_command *comma
 		return check_generations(agentd, command->ns, service, volumes, failure);
 	state = mounts_state(agentd, copy);
 	if (strv_contains(volumes->created, copy->volume))
-		hint = xasprintf(NEXT_SALVAGE
+		hint = xasprintf(NEXT_SHOW_COPIES
 				 "; or, because the new volume needs its name, delete the old copy "
 				 "with `ployzctl volume "
 				 "rm %s/%s --on %s --generation %lld`, and " NEXT_DEPLOY,

@@ -37,7 +37,7 @@ static void missing(struct volume_check *check)
 	const char *volume = check->copies[check->next];
 	_cleanup_free_ char *reason = xasprintf(
 		"volume %s is recorded on this machine, but the engine has no volume "
-		"%s; " NEXT_SALVAGE ", or restore the volume under that name and " NEXT_DEPLOY,
+		"%s; " NEXT_SHOW_COPIES ", or restore the volume under that name and " NEXT_DEPLOY,
 		name, volume, check->ns, name);
 
 	check->fn(VOLUMES_MISSING, reason, check->userdata);

@@ -59,19 +59,19 @@ static void choose_generation(const struct rollout *r, size_t index)
 static bool would_be_lost(const struct rollout *r, const struct volume_copy *copy)
 {
 	return copy->capture->kind == CAPTURE_STANDBY && !copy->capture->epoch &&
-	       descent_of(head_volume(r->head, copy->volume, NULL), copy) != DESCENT_ANCESTOR;
+	       ancestry_of(head_volume(r->head, copy->volume, NULL), copy) != ANCESTRY_ANCESTOR;
 }
 
 static enum phase_result refuse_standby(struct rollout *r, const char *machine,
 					const struct volume_copy *copy)
 {
-	_cleanup_free_ char *hint = descent_snapshot_step(copy, machine);
+	_cleanup_free_ char *hint = ancestry_snapshot_step(copy, machine);
 
 	return rollout_failf(
 		r, FAILURE_REFUSED, hint,
 		"cannot replace the standby of volume %s/%s on machine %s: it %s", r->ns,
 		copy->volume, machine,
-		descent_text(descent_of(head_volume(r->head, copy->volume, NULL), copy)));
+		ancestry_text(ancestry_of(head_volume(r->head, copy->volume, NULL), copy)));
 }
 
 /* Finds the previous standby, or refuses a name that is taken. */

@@ -45,7 +45,7 @@ static void ask(struct rollout *r, struct participant *p, const struct plan_imag
 static const struct head_volume *needed_for(const struct rollout *r, const char *machine,
 					    const struct head_service *service)
 {
-	const struct head_volume *record = descent_needs_image(r->head, service, machine);
+	const struct head_volume *record = ancestry_needs_image(r->head, service, machine);
 	const struct participant *source = record ? rollout_participant(r, record->machine) : NULL;
 
 	return source && source->listed ? record : NULL;

@@ -41,7 +41,7 @@ static int64_t revision_below(const struct rollout *r, const struct move *move,
 		while ((!only || p == only) && (copy = standbys_next(p, volume, &cursor)))
 			if (copy->capture && copy->capture->kind == CAPTURE_DEPLOY &&
 			    copy->capture->revision < limit &&
-			    descent_of(record, copy) == DESCENT_ANCESTOR)
+			    ancestry_of(record, copy) == ANCESTRY_ANCESTOR)
 				highest = MAX2(highest, copy->capture->revision);
 	}
 	return highest;

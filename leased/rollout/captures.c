@@ -101,7 +101,7 @@ static int check_home(const struct rollout *r, const struct head_volume *record,
 
 	if (result < 0) {
 		free(why->hint);
-		why->hint = xasprintf("%s" NEXT_SALVAGE, start, r->ns, record->name);
+		why->hint = xasprintf("%s" NEXT_SHOW_COPIES, start, r->ns, record->name);
 	}
 	return result;
 }

@@ -77,7 +77,8 @@ const struct head_volume *change_dropped(const struct rollout *r, const char *vo
 /* --- the judgement */
 
 /* Whether ployzctl deletes the copy after the commit of this removal. */
-static bool is_doomed(const struct rollout *r, const char *machine, const struct volume_copy *copy)
+static bool is_to_be_deleted(const struct rollout *r, const char *machine,
+			     const struct volume_copy *copy)
 {
 	const struct volume_change *change = r->request->change;
 
@@ -92,7 +93,7 @@ char *change_offer(const struct rollout *r, const struct manifest *manifest, con
 	size_t count = r->n_participants;
 	_cleanup_free_ struct member *members = xcalloc(count + 1, sizeof(*members));
 	_cleanup_free_ struct volume_listed *kept = xcalloc(count + 1, sizeof(*kept));
-	_cleanup_free_ struct salvage_machine *machines = xcalloc(count + 1, sizeof(*machines));
+	_cleanup_free_ struct copy_holder *machines = xcalloc(count + 1, sizeof(*machines));
 	char *offer;
 
 	for (size_t i = 0; i < count; i++) {
@@ -101,18 +102,18 @@ char *change_offer(const struct rollout *r, const struct manifest *manifest, con
 
 		/* A `placement` that needs more than the id leads to an adoption. */
 		members[i] = (struct member){ .id = p->machine, .life_cycle = MACHINE_ACTIVE };
-		machines[i] = (struct salvage_machine){ &members[i], listed ? &kept[i] : NULL };
+		machines[i] = (struct copy_holder){ &members[i], listed ? &kept[i] : NULL };
 		for (size_t j = 0; listed && j < listed->n_copies; j++)
-			if (!is_doomed(r, p->machine, &listed->copies[j]))
+			if (!is_to_be_deleted(r, p->machine, &listed->copies[j]))
 				*array_add(kept[i].copies, kept[i].n_copies) = listed->copies[j];
 	}
-	offer = salvage_offer(&(struct salvage){ .head = r->head,
-						 .volume = volume,
-						 .record = record,
-						 .manifest = manifest,
-						 .machines = machines,
-						 .n_machines = count,
-						 .offsite_unknown = true });
+	offer = copy_ranking_offer(&(struct copy_search){ .head = r->head,
+							  .volume = volume,
+							  .record = record,
+							  .manifest = manifest,
+							  .machines = machines,
+							  .n_machines = count,
+							  .offsite_unknown = true });
 	for (size_t i = 0; i < count; i++)
 		free(kept[i].copies);
 	return offer;
@@ -205,7 +206,7 @@ static bool adopts_newer(const struct rollout *r, const struct head_volume *reco
 		volume_listed_find(rollout_participant(r, change->machine)->rpc.answer, r->ns,
 				   record->name, change->generation);
 
-	return copy && descent_has_succeeded(record, copy);
+	return copy && ancestry_has_succeeded(record, copy);
 }
 
 /* A record without usable data may be dropped even if a slot mounts it: that slot cannot run. */
@@ -339,8 +340,8 @@ static void find_ancestor(struct rollout *r)
 		copy ? head_volume(r->head, r->request->change->volumes[0], NULL) : NULL;
 
 	if (record && streq(copy->ns, r->ns) && streq(copy->volume, record->name) &&
-	    descent_of(record, copy) == DESCENT_ANCESTOR)
-		r->adopted_epoch = descent_epoch(copy);
+	    ancestry_of(record, copy) == ANCESTRY_ANCESTOR)
+		r->adopted_epoch = ancestry_epoch(copy);
 }
 
 static int choose_generation(struct rollout *r, const struct manifest *manifest,
@@ -490,12 +491,12 @@ static void add_record(const struct rollout *r, struct head *head)
 		.unsaved = before && before->unsaved,
 	};
 	for (size_t i = 0; before && i < before->n_gaps; i++)
-		descent_add_gap(record, before->gaps[i].after, before->gaps[i].before);
+		ancestry_add_gap(record, before->gaps[i].after, before->gaps[i].before);
 	if (before && streq(before->machine, record->machine) &&
 	    before->generation == record->generation)
 		return;
-	descent_add_gap(record, r->adopted_epoch, r->lease.epoch);
-	descent_set_rewound(record, r->adopted_epoch, r->lease.epoch);
+	ancestry_add_gap(record, r->adopted_epoch, r->lease.epoch);
+	ancestry_set_rewound(record, r->adopted_epoch, r->lease.epoch);
 }
 
 struct head *change_head(const struct rollout *r, const char *now, const char *nonce)

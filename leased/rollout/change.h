@@ -23,7 +23,7 @@ const struct volume_copy *change_snapshot(const struct rollout *r);
 enum phase_result change_judge(struct rollout *rollout, const struct manifest *manifest);
 /* Returns the commit: the next revision, with the same release and slots. The caller owns it. */
 struct head *change_head(const struct rollout *rollout, const char *now, const char *nonce);
-/* Returns the result of salvage_offer() for the copies that the participants have listed.
+/* Returns the result of copy_ranking_offer() for the copies that the participants have listed.
  * `manifest` and `record` may be NULL. */
 char *change_offer(const struct rollout *r, const struct manifest *manifest, const char *volume,
 		   const struct head_volume *record);

@@ -180,7 +180,7 @@ static void add_new_volumes(const struct rollout *rollout, struct head *head)
 			.generation = planned->generation,
 			.uncommitted = xstrdup(rollout->request->deploy),
 		};
-		descent_add_gap(volume, 0, rollout->lease.epoch);
+		ancestry_add_gap(volume, 0, rollout->lease.epoch);
 	}
 }
 
@@ -264,14 +264,14 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 			volume = array_add(head->volumes, head->n_volumes);
 			volume->name = xstrdup(planned->name);
 		}
-		descent_add_ancestor(volume, move->source_epoch);
+		ancestry_add_ancestor(volume, move->source_epoch);
 		/* Without a gap, a lower generation would mean that the store has lost a commit. */
 		if (move->survey.role != ROLE_MOVE &&
 		    (!streq(volume->machine, planned->machine) ||
 		     move->sides[SIDE_TARGET].generation < volume->generation))
-			descent_add_gap(volume, move->source_epoch, rollout->lease.epoch);
+			ancestry_add_gap(volume, move->source_epoch, rollout->lease.epoch);
 		if (move->survey.role != ROLE_MOVE)
-			descent_set_rewound(volume, move->source_epoch, rollout->lease.epoch);
+			ancestry_set_rewound(volume, move->source_epoch, rollout->lease.epoch);
 		free(volume->machine);
 		volume->machine = xstrdup(planned->machine);
 		volume->driver = planned->driver;
@@ -292,7 +292,7 @@ static void add_taken_volumes(const struct rollout *rollout, struct head *head)
 						.machine = xstrdup(planned->machine),
 						.driver = planned->driver,
 						.generation = planned->generation };
-		descent_add_gap(volume, 0, rollout->lease.epoch);
+		ancestry_add_gap(volume, 0, rollout->lease.epoch);
 	}
 }
 

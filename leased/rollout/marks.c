@@ -48,7 +48,7 @@ static void take_restore(struct move *move, const struct volume_copy *source)
 		move->age = data_age_new(fill->epoch, source->age ? source->age->time : NULL);
 		return;
 	}
-	move->source_epoch = descent_epoch(source);
+	move->source_epoch = ancestry_epoch(source);
 	if (fill->epoch)
 		move->source_epoch = MIN2(move->source_epoch, fill->epoch);
 	move->age = data_age_new(fill->temporary ? fill->epoch : move->source_epoch,

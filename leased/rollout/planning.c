@@ -97,7 +97,8 @@ static bool mounts_new_volume(const struct rollout *r, const struct service *ser
 	for (size_t i = 0; i < r->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &r->plan->volumes[i];
 
-		if ((volume->new_ || volume->uncommitted || refit_starts_empty(volume)) &&
+		if ((volume->new_ || volume->uncommitted ||
+		     restore_placement_starts_empty(volume)) &&
 		    service_mounts(service, volume->name))
 			return true;
 	}

@@ -39,7 +39,7 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 			const bool created =
 				(planned->new_ || planned->uncommitted) && !planned->from;
 
-			if ((created || refit_starts_empty(planned)) &&
+			if ((created || restore_placement_starts_empty(planned)) &&
 			    streq(planned->name, name) && streq(planned->machine, machine))
 				strv_push(ret_new, xstrdup(name));
 		}
@@ -110,8 +110,9 @@ static bool has_succeeded_before(const struct rollout *r)
 		const struct head_volume *record =
 			head_volume(r->base, volume->name, volume->from ?: volume->machine);
 
-		if (refit_starts_empty(volume) || (record && record->mode != VOLUME_SHARED &&
-						   lacks_writes_of(record, r->release_epoch)))
+		if (restore_placement_starts_empty(volume) ||
+		    (record && record->mode != VOLUME_SHARED &&
+		     lacks_writes_of(record, r->release_epoch)))
 			return false;
 	}
 	return true;

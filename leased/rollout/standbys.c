@@ -30,7 +30,7 @@ static bool has_standby(const struct rollout *r, const struct participant *p,
 		    streq(r->moves[i]->volume->name, record->name))
 			return true;
 	for (const struct volume_copy *copy; (copy = standbys_next(p, record->name, &cursor));)
-		if (descent_is_standby(record, copy))
+		if (ancestry_is_standby(record, copy))
 			return true;
 	return false;
 }
@@ -57,7 +57,7 @@ void standbys_record(const struct rollout *r, struct head *head)
 static enum phase_result refuse_ahead(struct rollout *r, const struct head_volume *record,
 				      const char *machine, const struct volume_copy *copy)
 {
-	_cleanup_free_ char *hint = descent_ahead_step(r->ns, record, machine, copy->generation);
+	_cleanup_free_ char *hint = ancestry_ahead_step(r->ns, record, machine, copy->generation);
 
 	return rollout_failf(r, FAILURE_REFUSED, hint,
 			     "cannot use volume %s/%s on machine %s: machine %s has a newer copy, "
@@ -93,7 +93,7 @@ enum phase_result standbys_check_ahead(struct rollout *r)
 			size_t cursor = 0;
 
 			while ((copy = standbys_next(p, record->name, &cursor)))
-				if (descent_has_succeeded(own ?: record, copy))
+				if (ancestry_has_succeeded(own ?: record, copy))
 					return refuse_ahead(r, record, p->machine, copy);
 		}
 	}

@@ -35,7 +35,7 @@ static const struct damage_mark *current_mark(const struct meshd *meshd)
 
 	return mark && meshd->marker && streq(mark->seat, own_seat(meshd)) &&
 			       mark->generation == meshd->marker->generation &&
-			       dispute_is_member(meshd, mark->witness)
+			       objections_is_member(meshd, mark->witness)
 		       ? mark
 		       : NULL;
 }
@@ -112,7 +112,7 @@ static void step_down(struct meshd *meshd)
 
 	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
 		any |= leads(meshd, mark, id);
-	if (!any && meshd->verdict.state == STORE_GOOD && !dispute_next(meshd, NULL))
+	if (!any && meshd->verdict.state == STORE_GOOD && !objections_next(meshd, NULL))
 		repair->step_downs = 0;
 	if (!any || repair->batch || repair->step_downs >= STEP_DOWNS_MAX ||
 	    boot_now_usec() - repair->stepped_down < STEP_DOWN_USEC)
@@ -217,7 +217,7 @@ static int restart_store(struct meshd *meshd, struct failure *failure)
 
 void repair_polled(struct meshd *meshd)
 {
-	_cleanup_(objection_freep) struct objection *own = dispute_own(meshd);
+	_cleanup_(objection_freep) struct objection *own = objections_own(meshd);
 	struct repair *repair = &meshd->tracker->repair;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	bool accused;
@@ -227,7 +227,7 @@ void repair_polled(struct meshd *meshd)
 	if (!repair_is_replicated(meshd) || !meshd->marker)
 		return;
 	accused = take_objection(meshd, meshd->machine, own);
-	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));)
+	for (const struct map_item *i = NULL; (i = objections_next(meshd, i));)
 		accused |= take_objection(meshd, i->key, i->value);
 	if (!accused || !repair->accused)
 		repair->accused = accused ? boot_now_usec() : 0;
@@ -253,7 +253,7 @@ void repair_check(const struct meshd *meshd, struct problem_list *list)
 			    unreadable);
 	if (!mark)
 		return;
-	if (dispute_refuse(meshd, &objection) < 0)
+	if (objections_refuse(meshd, &objection) < 0)
 		problem_add_failure(list, PROBLEM_STORE_DAMAGED, NULL, &objection);
 	else
 		problem_add(list, PROBLEM_STORE_DAMAGED, NULL,

@@ -23,9 +23,9 @@ int require_good_store(const struct meshd *meshd, struct failure *failure)
 	return failure_is_set(failure) ? -EAGAIN : 0;
 }
 
-int require_undisputed_store(const struct meshd *meshd, struct failure *failure)
+int require_store_without_objection(const struct meshd *meshd, struct failure *failure)
 {
-	return require_good_store(meshd, failure) ?: dispute_refuse(meshd, failure);
+	return require_good_store(meshd, failure) ?: objections_refuse(meshd, failure);
 }
 
 int require_local_store(const struct meshd *meshd, struct failure *failure)

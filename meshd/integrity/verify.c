@@ -49,7 +49,7 @@ static void finish(void *userdata)
 	if (failure_is_set(&check->failure))
 		poll_within(meshd, 0);
 	else
-		dispute_refuse(meshd, &check->failure);
+		objections_refuse(meshd, &check->failure);
 	for (size_t i = 0; i < check->serves; i++) {
 		const struct check_call *one = &check->calls[i];
 
@@ -72,7 +72,7 @@ static void judge_others(struct check *check, const struct poll *poll)
 		_cleanup_free_ char *reason = NULL, *hint = NULL;
 		struct store_verdict verdict;
 
-		if (!sync || !dispute_concerns(check->meshd, item->key, sync))
+		if (!sync || !objections_note_applies(check->meshd, item->key, sync))
 			continue;
 		verdict = store_judge(NULL, sync->known, NULL, poll);
 		if (verdict.state != STORE_BEHIND && verdict.state != STORE_DIVERGED)
@@ -170,7 +170,7 @@ static void begin(struct check *check)
 static bool is_contradicted(const struct meshd *meshd, struct failure *failure)
 {
 	if (!store_is_error(meshd->verdict.state))
-		return dispute_refuse(meshd, failure) < 0;
+		return objections_refuse(meshd, failure) < 0;
 	store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, failure);
 	return true;
 }

@@ -193,7 +193,7 @@ static struct invite_call *call_new(struct meshd *meshd, struct bus_call *bus_ca
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct invite_call *call;
 
-	if (require_undisputed_store(meshd, &failure) < 0) {
+	if (require_store_without_objection(meshd, &failure) < 0) {
 		bus_call_fail(bus_call, &failure);
 		return NULL;
 	}

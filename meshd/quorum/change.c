@@ -302,8 +302,9 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 			failure, FAILURE_REFUSED, "repeat the command",
 			"cannot change the quorum: the plan was made for a different store");
 	if (order->method == METHOD_RECOVERY && meshd->verdict.state == STORE_GOOD &&
-	    !meshd->verdict_outdated && !dispute_next(meshd, NULL) && !repair_unreadable(meshd) &&
-	    !poll_is_paused(meshd->poll) && !replaces_empty_store(meshd, order))
+	    !meshd->verdict_outdated && !objections_next(meshd, NULL) &&
+	    !repair_unreadable(meshd) && !poll_is_paused(meshd->poll) &&
+	    !replaces_empty_store(meshd, order))
 		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",
 				   "cannot recover the store: it has a quorum again");
 	return choose_check(tracker->note->current, order, meshd->machine, failure);

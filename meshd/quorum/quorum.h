@@ -152,27 +152,28 @@ json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
 void tracker_check(const struct tracker *tracker, struct problem_list *list);
 
-/* --- dispute.c: the objections of other machines to the store */
+/* --- objections.c: the objections of other machines to the store */
 
 /* Returns this machine's objection, or NULL; the caller owns it. */
-struct objection *dispute_own(const struct meshd *meshd);
+struct objection *objections_own(const struct meshd *meshd);
 /* Whether the machine has not been removed. */
-bool dispute_is_member(const struct meshd *meshd, const char *machine);
+bool objections_is_member(const struct meshd *meshd, const char *machine);
 /* Adds what this machine has seen of the store, and its objection if it has one. */
-void dispute_offer(const struct meshd *meshd, struct quorum_sync *sync);
+void objections_offer(const struct meshd *meshd, struct quorum_sync *sync);
 /* Whether a machine's note is about this machine's store, and that machine is still a member. */
-bool dispute_concerns(const struct meshd *meshd, const char *from, const struct quorum_sync *sync);
+bool objections_note_applies(const struct meshd *meshd, const char *from,
+			     const struct quorum_sync *sync);
 /* Replaces the machine's objection. `sync` is NULL if the machine has not answered. */
-void dispute_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync);
+void objections_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync);
 /* Call this when an exchange of notes with the machine has failed. */
-void dispute_unanswered(struct meshd *meshd, const char *machine);
+void objections_unanswered(struct meshd *meshd, const char *machine);
 /* Iterates over the objections that count, like map_next(): machine → struct objection. */
-const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after);
+const struct map_item *objections_next(const struct meshd *meshd, const struct map_item *after);
 /* Returns 0 if there is none, or a negative errno with `failure` set. */
-int dispute_refuse(const struct meshd *meshd, struct failure *failure);
+int objections_refuse(const struct meshd *meshd, struct failure *failure);
 /* Whether the machine with this id or name objects. */
-bool dispute_is_from(const struct meshd *meshd, const char *machine);
-void dispute_free(struct tracker *tracker);
+bool objections_include(const struct meshd *meshd, const char *machine);
+void objections_free(struct tracker *tracker);
 
 /* --- verify.c: checks the store against the local mirrors and the other machines */
 
@@ -227,7 +228,7 @@ void scrub_free(struct tracker *tracker);
  * errno with `failure` set. */
 int require_good_store(const struct meshd *meshd, struct failure *failure);
 /* Like require_good_store(), and also refuses while another machine objects to the store. */
-int require_undisputed_store(const struct meshd *meshd, struct failure *failure);
+int require_store_without_objection(const struct meshd *meshd, struct failure *failure);
 /* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
  * negative errno with `failure` set. */
 int require_local_store(const struct meshd *meshd, struct failure *failure);

@@ -60,7 +60,7 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 	else if (item->verb == DIRECT_SYNC)
 		tracker_take(item->batch->meshd->tracker, item->key, answer);
 	if (failure && item->verb == DIRECT_SYNC)
-		dispute_unanswered(item->batch->meshd, item->key);
+		objections_unanswered(item->batch->meshd, item->key);
 	item->batch->left--;
 	batch_run(item->batch);
 }

@@ -25,7 +25,7 @@ static void add_tail(struct marker *known, const struct tail *tail)
 		known->seen[tail->id] = (struct seen){ last->sequence, last->time_usec };
 }
 
-struct objection *dispute_own(const struct meshd *meshd)
+struct objection *objections_own(const struct meshd *meshd)
 {
 	const struct store_verdict *verdict = &meshd->verdict;
 	struct objection *objection;
@@ -44,35 +44,36 @@ struct objection *dispute_own(const struct meshd *meshd)
 	return objection;
 }
 
-void dispute_offer(const struct meshd *meshd, struct quorum_sync *sync)
+void objections_offer(const struct meshd *meshd, struct quorum_sync *sync)
 {
 	if (!meshd->known || !meshd->marker || failure_is_set(&meshd->excluded))
 		return;
 	sync->known = codec_copy(&marker_schema, meshd->known);
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
 		add_tail(sync->known, meshd->lost.tails[i]);
-	sync->objection = dispute_own(meshd);
+	sync->objection = objections_own(meshd);
 }
 
-bool dispute_is_member(const struct meshd *meshd, const char *machine)
+bool objections_is_member(const struct meshd *meshd, const char *machine)
 {
 	const struct member *member = meshd->mesh ? map_get(&meshd->mesh->members, machine) : NULL;
 
 	return !member || member->life_cycle != MACHINE_REMOVED;
 }
 
-bool dispute_concerns(const struct meshd *meshd, const char *from, const struct quorum_sync *sync)
+bool objections_note_applies(const struct meshd *meshd, const char *from,
+			     const struct quorum_sync *sync)
 {
 	return meshd->marker && sync->known && streq(sync->known->store, meshd->marker->store) &&
 	       !note_is_rival(meshd->tracker->note->current, sync->current) &&
-	       dispute_is_member(meshd, from);
+	       objections_is_member(meshd, from);
 }
 
-void dispute_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync)
+void objections_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync)
 {
 	struct map *objections = &meshd->tracker->objections;
 	const struct objection *objection =
-		dispute_concerns(meshd, from, sync) ? sync->objection : NULL;
+		objections_note_applies(meshd, from, sync) ? sync->objection : NULL;
 	struct objection *copy = NULL;
 	_cleanup_(objection_freep) struct objection *before = map_remove(objections, from);
 
@@ -88,7 +89,7 @@ void dispute_take(struct meshd *meshd, const char *from, const struct quorum_syn
 	poll_within(meshd, 0);
 }
 
-void dispute_unanswered(struct meshd *meshd, const char *machine)
+void objections_unanswered(struct meshd *meshd, const char *machine)
 {
 	struct map *objections = &meshd->tracker->objections;
 	const struct objection *objection = map_get(objections, machine);
@@ -97,20 +98,20 @@ void dispute_unanswered(struct meshd *meshd, const char *machine)
 		objection_free(map_remove(objections, machine));
 }
 
-const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after)
+const struct map_item *objections_next(const struct meshd *meshd, const struct map_item *after)
 {
 	while ((after = map_next(&meshd->tracker->objections, after)))
 		if (((const struct objection *)after->value)->generation >=
 			    meshd->marker->generation &&
-		    dispute_is_member(meshd, after->key) &&
+		    objections_is_member(meshd, after->key) &&
 		    tracker_reaches(meshd->tracker, after->key))
 			break;
 	return after;
 }
 
-int dispute_refuse(const struct meshd *meshd, struct failure *failure)
+int objections_refuse(const struct meshd *meshd, struct failure *failure)
 {
-	const struct map_item *first = dispute_next(meshd, NULL);
+	const struct map_item *first = objections_next(meshd, NULL);
 	const struct objection *objection = first ? first->value : NULL;
 	_cleanup_free_ char *hint = NULL;
 
@@ -121,9 +122,9 @@ int dispute_refuse(const struct meshd *meshd, struct failure *failure)
 			   objection->reason);
 }
 
-bool dispute_is_from(const struct meshd *meshd, const char *machine)
+bool objections_include(const struct meshd *meshd, const char *machine)
 {
-	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));) {
+	for (const struct map_item *i = NULL; (i = objections_next(meshd, i));) {
 		const struct member *member = map_get(&meshd->mesh->members, i->key);
 
 		if (streq(i->key, machine) || (member && streq(member->name, machine)))
@@ -132,7 +133,7 @@ bool dispute_is_from(const struct meshd *meshd, const char *machine)
 	return false;
 }
 
-void dispute_free(struct tracker *tracker)
+void objections_free(struct tracker *tracker)
 {
 	map_clear(&tracker->objections, free_objection);
 }

@@ -254,7 +254,7 @@ struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to)
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
 	sync->server = tracker->server_runs ? xstrdup(tracker->server) : NULL;
 	uplink_offer(tracker->uplink, sync);
-	dispute_offer(tracker->meshd, sync);
+	objections_offer(tracker->meshd, sync);
 	return sync;
 }
 
@@ -279,7 +279,7 @@ void tracker_take(struct tracker *tracker, const char *from, const struct quorum
 			note_is_rival(tracker->note->current, sync->current) ? xstrdup(from) : NULL;
 	}
 	uplink_take(tracker->uplink, from, sync);
-	dispute_take(tracker->meshd, from, sync);
+	objections_take(tracker->meshd, from, sync);
 	if (streq(from, tracker->note->coordinator))
 		tracker->announced = boot_now_usec();
 }
@@ -397,7 +397,7 @@ static void on_tick(void *userdata)
 		return;
 	if (machines_returned(tracker) || tracker->note->next ||
 	    tracker->note->current->unfinished || !is_attached(meshd) ||
-	    dispute_next(meshd, NULL) || poll_is_paused(meshd->poll) ||
+	    objections_next(meshd, NULL) || poll_is_paused(meshd->poll) ||
 	    now - tracker->synced >= SYNC_USEC)
 		exchange(tracker);
 }
@@ -603,7 +603,7 @@ void tracker_free(struct meshd *meshd)
 
 	if (!tracker)
 		return;
-	dispute_free(tracker);
+	objections_free(tracker);
 	lease_watch_free(tracker->leases);
 	timer_free(tracker->tick);
 	quorum_note_free(tracker->note);

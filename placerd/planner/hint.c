@@ -251,22 +251,22 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 static char *offer_copy(const struct planning *planning, const char *volume,
 			const struct head_volume *record, bool *ret_complete)
 {
-	_cleanup_free_ struct salvage_machine *machines =
+	_cleanup_free_ struct copy_holder *machines =
 		xcalloc(planning->n_hosts + 1, sizeof(*machines));
-	const struct salvage salvage = { .head = planning->input->head,
-					 .volume = volume,
-					 .record = record,
-					 .manifest = planning->input->before,
-					 .machines = machines,
-					 .n_machines = planning->n_hosts,
-					 .offsite = planning->input->offsite,
-					 .offsite_unknown = planning->input->offsite_unknown };
+	const struct copy_search search = { .head = planning->input->head,
+					    .volume = volume,
+					    .record = record,
+					    .manifest = planning->input->before,
+					    .machines = machines,
+					    .n_machines = planning->n_hosts,
+					    .offsite = planning->input->offsite,
+					    .offsite_unknown = planning->input->offsite_unknown };
 
 	for (size_t i = 0; i < planning->n_hosts; i++)
-		machines[i] = (struct salvage_machine){ planning->hosts[i].view->member,
-							planning->hosts[i].view->copies };
-	*ret_complete = !salvage_unknown(&salvage) && !salvage.offsite_unknown;
-	return salvage_offer(&salvage);
+		machines[i] = (struct copy_holder){ planning->hosts[i].view->member,
+						    planning->hosts[i].view->copies };
+	*ret_complete = !copy_ranking_unknown(&search) && !search.offsite_unknown;
+	return copy_ranking_offer(&search);
 }
 
 char *hint_lost_volume(const struct planning *planning, const struct head_volume *record)
@@ -279,7 +279,7 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 	if (host && (host->view->probe || is_reached(host)))
 		return hint_away(host);
 	if (!offer && planning->input->offsite_unknown)
-		offer = xasprintf(NEXT_SALVAGE, ns, record->name);
+		offer = xasprintf(NEXT_SHOW_COPIES, ns, record->name);
 	if (host && offer)
 		return xasprintf("start machine %s; if it is dead, %s", record->machine, offer);
 	if (host)
@@ -290,7 +290,7 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 	if (offer)
 		return steal(offer);
 	if (!complete)
-		return xasprintf(NEXT_SALVAGE, ns, record->name);
+		return xasprintf(NEXT_SHOW_COPIES, ns, record->name);
 	return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
 			 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
 			 "%s/%s --on %s`; then " NEXT_DEPLOY,
@@ -308,7 +308,8 @@ char *hint_removed_volume(const struct planning *planning, const char *volume)
 	empty = hint_redeploy(planning, "to start with an empty volume");
 	if (complete)
 		return steal(empty);
-	return xasprintf(NEXT_SALVAGE "; if it has none, %s", planning->plan->ns, volume, empty);
+	return xasprintf(NEXT_SHOW_COPIES "; if it has none, %s", planning->plan->ns, volume,
+			 empty);
 }
 
 /* Returns a machine that could take the service if its volumes were there, or NULL. */

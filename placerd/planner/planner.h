@@ -45,7 +45,7 @@ struct plan_input {
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
 	const struct fill *fills;
 	size_t n_fills;
-	const struct offsite_state *offsite; /* this field and the next: see struct salvage */
+	const struct offsite_state *offsite; /* this field and the next: see struct copy_search */
 	bool offsite_unknown;
 	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
 	char *const *pull; /* the last three fields are those of struct plan_request */

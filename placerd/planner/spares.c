@@ -126,8 +126,8 @@ static void sort_targets(const struct placing *placing, struct locations *locati
 
 		location->apart = !zones[location->host->zone];
 		location->standby =
-			placing->head && descent_needs_image(planning->input->head, placing->head,
-							     location->host->view->member->id);
+			placing->head && ancestry_needs_image(planning->input->head, placing->head,
+							      location->host->view->member->id);
 	}
 	qsort(locations->items, locations->count, sizeof(*locations->items), compare_targets);
 }

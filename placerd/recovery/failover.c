@@ -26,7 +26,7 @@ void failover_clear(struct failover *failover)
 {
 	free(failover->machines);
 	codec_clear(&failover_terms_schema, &failover->terms);
-	refit_clear(&failover->refit);
+	restore_placement_clear(&failover->placement);
 }
 
 /* --- one attempt */
@@ -62,15 +62,15 @@ static int plan_deploy(const struct manifest *manifest, const struct fill *fills
 }
 
 /* A copy whose size is not known still needs some room. */
-static struct refit_data data_of_copy(const struct salvage_choice *choice)
+static struct restore_data data_of_copy(const struct ranked_copy *choice)
 {
 	const struct volume_copy *copy = choice->copy;
-	struct refit_data source = { .kind = REFIT_STANDBY,
-				     .data = { .volume = copy->volume,
-					       .bytes = MAX2(copy->bytes, (int64_t)1),
-					       .preferred = choice->machine->member->id },
-				     .standby = copy,
-				     .diverged = choice->descent != DESCENT_ANCESTOR };
+	struct restore_data source = { .kind = RESTORE_DATA_STANDBY,
+				       .data = { .volume = copy->volume,
+						 .bytes = MAX2(copy->bytes, (int64_t)1),
+						 .preferred = choice->machine->member->id },
+				       .standby = copy,
+				       .diverged = choice->ancestry != ANCESTRY_ANCESTOR };
 
 	if (copy->capture)
 		source.data.snapshot = copy->capture->name;
@@ -82,12 +82,12 @@ static struct refit_data data_of_copy(const struct salvage_choice *choice)
 }
 
 /* The result borrows the name of a download from `labels`. */
-static struct refit_data data_of(const struct failover *failover, const struct lost_volume *volume,
-				 char ***labels)
+static struct restore_data data_of(const struct failover *failover,
+				   const struct lost_volume *volume, char ***labels)
 {
-	struct refit_data source = { .kind = REFIT_EMPTY,
-				     .data = { .volume = volume->record->name,
-					       .snapshot = RESTORATION_EMPTY } };
+	struct restore_data source = { .kind = RESTORE_DATA_EMPTY,
+				       .data = { .volume = volume->record->name,
+						 .snapshot = RESTORATION_EMPTY } };
 	struct offsite_copy backup = { 0 };
 	char *label = NULL;
 
@@ -99,7 +99,7 @@ static struct refit_data data_of(const struct failover *failover, const struct l
 			volume->record->name, &backup);
 	label = xasprintf(RESTORATION_LABEL "%s", backup.backup ?: "backup");
 	strv_push(labels, label);
-	source.kind = REFIT_BACKUP;
+	source.kind = RESTORE_DATA_BACKUP;
 	source.data.snapshot = label;
 	source.data.bytes = backup.bytes;
 	return source;
@@ -124,20 +124,22 @@ static struct move_survey *survey_copies(const struct scenario *scenario, const 
 }
 
 /* Checks the copies as leased does, and adds the room of those that could have done without. */
-static int check_copies(const struct failover *failover, struct refit *refit,
+static int check_copies(const struct failover *failover, struct restore_placement *placement,
 			struct failure *failure)
 {
 	const struct scenario *scenario = failover->scenario;
 	size_t count = 0;
-	_cleanup_free_ struct move_survey *surveys = survey_copies(scenario, refit->plan, &count);
+	_cleanup_free_ struct move_survey *surveys =
+		survey_copies(scenario, placement->plan, &count);
 	int r = move_check(surveys, count, failure);
 
 	for (size_t i = 0; r == 0 && i < count; i++) {
 		const struct move_survey *survey = &surveys[i];
 
-		r = move_check_data(survey, failover->view->head, refit->manifest, failure);
+		r = move_check_data(survey, failover->view->head, placement->manifest, failure);
 		if (move_may_promote(survey) && move_method(survey) == METHOD_RSYNC)
-			refit->taken[scenario_machine(scenario, survey->to) - scenario->machines]
+			placement
+				->taken[scenario_machine(scenario, survey->to) - scenario->machines]
 				.bytes += MAX2(move_source(survey)->bytes, (int64_t)0);
 	}
 	return r;
@@ -145,34 +147,35 @@ static int check_copies(const struct failover *failover, struct refit *refit,
 
 int failover_try(struct failover *failover, struct failure *failure)
 {
-	_cleanup_free_ struct refit_data *chosen =
+	_cleanup_free_ struct restore_data *chosen =
 		xcalloc(failover->n_volumes + 1, sizeof(*chosen));
 	_cleanup_(strv_freep) char **labels = NULL;
-	_cleanup_(refit_clear) struct refit refit = { 0 };
-	struct refit_input input = { .head = failover->view->head,
-				     .manifest = failover->view->manifest,
-				     .chosen = chosen,
-				     .machines = failover->machines,
-				     .n_machines = failover->scenario->n_machines,
-				     .plan = plan_deploy,
-				     .userdata = failover };
+	_cleanup_(restore_placement_clear) struct restore_placement placement = { 0 };
+	struct restore_placement_input input = { .head = failover->view->head,
+						 .manifest = failover->view->manifest,
+						 .chosen = chosen,
+						 .machines = failover->machines,
+						 .n_machines = failover->scenario->n_machines,
+						 .plan = plan_deploy,
+						 .userdata = failover };
 
 	for (size_t i = 0; i < failover->n_volumes; i++)
 		if (failover->volumes[i].returns)
 			chosen[input.n_chosen++] =
 				data_of(failover, &failover->volumes[i], &labels);
-	if (refit_volumes(&input, &refit, failure) < 0) {
-		if (!refit.plan)
+	if (restore_placement_choose(&input, &placement, failure) < 0) {
+		if (!placement.plan)
 			return -ENOSPC;
-		scenario_explain(failover->scenario, refit.plan);
-		failure_set(failure, FAILURE_REFUSED, NULL, "%s", refit.plan->refusals[0].message);
+		scenario_explain(failover->scenario, placement.plan);
+		failure_set(failure, FAILURE_REFUSED, NULL, "%s",
+			    placement.plan->refusals[0].message);
 		return -EPERM;
 	}
-	if (check_copies(failover, &refit, failure) < 0)
+	if (check_copies(failover, &placement, failure) < 0)
 		return -ENOSPC;
-	refit_clear(&failover->refit);
-	failover->refit = refit;
-	refit = (struct refit){ 0 };
+	restore_placement_clear(&failover->placement);
+	failover->placement = placement;
+	placement = (struct restore_placement){ 0 };
 	return 0;
 }
 
@@ -197,11 +200,11 @@ static bool brings_back(const struct failover *failover)
 			const struct slot *slot = &head->services[i].slots[j];
 
 			if (strv_contains(failover->scenario->lost, slot->machine) &&
-			    plan_starts(failover->refit.plan, head->services[i].name) &&
-			    !plan_keeps(failover->refit.plan, slot->instance))
+			    plan_starts(failover->placement.plan, head->services[i].name) &&
+			    !plan_keeps(failover->placement.plan, slot->instance))
 				return true;
 		}
-	return failover->refit.n_fills;
+	return failover->placement.n_fills;
 }
 
 /* A deploy copies no image of a service that has `pull: never`. */
@@ -220,25 +223,26 @@ static bool needs_saved_image(const struct failover *failover, const struct plan
 static void describe(const struct failover *failover, const struct manifest *adapted,
 		     struct risk_deploy *deploy)
 {
-	const struct refit *refit = &failover->refit;
+	const struct restore_placement *placement = &failover->placement;
 
-	deploy->ns = xstrdup(refit->plan->ns);
+	deploy->ns = xstrdup(placement->plan->ns);
 	deploy->revision = failover->view->head->revision;
 	deploy->manifest = codec_copy(&manifest_schema, adapted);
 	codec_copy_into(&failover_terms_schema, &deploy->terms, &failover->terms);
-	for (size_t i = 0; i < refit->n_fills; i++)
+	for (size_t i = 0; i < placement->n_fills; i++)
 		codec_copy_into(&fill_schema, array_add(deploy->fills, deploy->n_fills),
-				&refit->fills[i].fill);
-	for (size_t i = 0; i < refit->plan->n_slots; i++)
-		if (needs_saved_image(failover, &refit->plan->slots[i]))
-			strv_push_unique(&deploy->images, xstrdup(refit->plan->slots[i].service));
+				&placement->fills[i].fill);
+	for (size_t i = 0; i < placement->plan->n_slots; i++)
+		if (needs_saved_image(failover, &placement->plan->slots[i]))
+			strv_push_unique(&deploy->images,
+					 xstrdup(placement->plan->slots[i].service));
 }
 
-static void add_notes(const struct refit *refit, struct risk_loss *loss)
+static void add_notes(const struct restore_placement *placement, struct risk_loss *loss)
 {
-	const struct plan *plan = refit->plan;
+	const struct plan *plan = placement->plan;
 
-	for (char **note = refit->notes; note && *note; note++)
+	for (char **note = placement->notes; note && *note; note++)
 		strv_push(&loss->notes, xasprintf("%s: %s", plan->ns, *note));
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		if (plan_volume_is_fresh(plan, &plan->volumes[i]))
@@ -250,22 +254,22 @@ static void add_notes(const struct refit *refit, struct risk_loss *loss)
 bool failover_commit(struct failover *failover, struct risk_loss *loss)
 {
 	struct scenario *scenario = failover->scenario;
-	const struct refit *refit = &failover->refit;
-	const struct manifest *adapted = refit->notes ? refit->manifest : NULL;
+	const struct restore_placement *placement = &failover->placement;
+	const struct manifest *adapted = placement->notes ? placement->manifest : NULL;
 
-	if (!refit->plan && (!failover->view->manifest || !lacks_replicas(failover) ||
-			     failover_try(failover, NULL) < 0))
+	if (!placement->plan && (!failover->view->manifest || !lacks_replicas(failover) ||
+				 failover_try(failover, NULL) < 0))
 		return false;
-	scenario_explain(scenario, refit->plan);
+	scenario_explain(scenario, placement->plan);
 	if (!brings_back(failover))
 		return false;
-	add_notes(refit, loss);
+	add_notes(placement, loss);
 	if (scenario->input->request->deploys)
 		describe(failover, adapted, array_add(loss->deploys, loss->n_deploys));
 	for (size_t i = 0; i < scenario->n_machines; i++)
-		if (refit->taken[i].bytes)
+		if (placement->taken[i].bytes)
 			scenario_use_space(scenario, scenario->machines[i].member->id,
-					   refit->taken[i].bytes);
-	scenario_commit(scenario, failover->view, refit->plan, adapted);
+					   placement->taken[i].bytes);
+	scenario_commit(scenario, failover->view, placement->plan, adapted);
 	return true;
 }

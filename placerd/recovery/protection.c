@@ -18,7 +18,7 @@ static struct next_step standby_step(const char *ns, const char *volume)
 static bool is_standby(const struct lost_volume *volume, size_t index)
 {
 	return index < volume->n_choices && volume->choices[index].copy &&
-	       descent_is_standby(volume->record, volume->choices[index].copy);
+	       ancestry_is_standby(volume->record, volume->choices[index].copy);
 }
 
 /* One standby that works is enough. A standby that is missing or unreachable is another problem. */
@@ -55,7 +55,7 @@ static void check_backup(const char *ns, const struct lost_volume *volume,
 	const size_t refused = volume->returns ? volume->at : volume->n_choices;
 
 	for (size_t i = 0; !record->unsaved && i < refused; i++)
-		if (!volume->choices[i].copy && volume->choices[i].descent != DESCENT_EARLIER)
+		if (!volume->choices[i].copy && volume->choices[i].ancestry != ANCESTRY_EARLIER)
 			problem_add(
 				notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(ns, record->name),
 				next_step_new("run `ployzctl risk %s`", record->machine),
@@ -78,7 +78,7 @@ static void check_namespace(struct scenario *scenario, struct namespace_view *vi
 			check_standbys(view->head->ns, &failover.volumes[i], problems);
 			check_backup(view->head->ns, &failover.volumes[i], problems);
 		}
-	if (failover.refit.plan)
+	if (failover.placement.plan)
 		failover_commit(&failover, loss);
 }
 

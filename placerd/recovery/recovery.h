@@ -40,7 +40,7 @@ size_t scenario_answering(const struct scenario *scenario); /* counts such membe
 const struct image_seen *scenario_image(const struct scenario *scenario, const char *machine,
 					const char *digest);
 /* Returns the members with their copies. The caller frees the array. */
-struct salvage_machine *scenario_copies(const struct scenario *scenario);
+struct copy_holder *scenario_copies(const struct scenario *scenario);
 /* Adds a command; the format omits `ployzctl`. */
 void scenario_command(struct scenario *scenario, const char *format, ...) _printf_(2, 3);
 /* Makes the member active, without a command. */
@@ -70,7 +70,7 @@ int64_t scenario_missing(const struct scenario *scenario, const struct namespace
 struct lost_volume {
 	const struct head_volume *record;
 	bool mounted;
-	struct salvage_choice *choices;
+	struct ranked_copy *choices;
 	size_t n_choices;
 	char **reasons; /* for each choice: why it is not used, or NULL */
 	size_t at;	/* the choice in use; `n_choices`: the volume starts empty */
@@ -80,11 +80,12 @@ struct lost_volume {
 struct failover {
 	struct scenario *scenario;
 	struct namespace_view *view;
-	struct salvage_machine *machines;
+	struct copy_holder *machines;
 	struct failover_terms terms;
 	struct lost_volume *volumes;
 	size_t n_volumes;
-	struct refit refit; /* for the volumes that return so far; without them, it has no plan */
+	struct restore_placement
+		placement; /* for the volumes that return so far; without them, it has no plan */
 };
 void volumes_rank(struct failover *failover);
 /* Gives each mounted volume its newest copy with which the deploy is accepted. */
@@ -98,7 +99,7 @@ void volumes_clear(struct failover *failover);
 /* --- failover.c: the deploy of one namespace */
 
 void failover_begin(struct failover *ret, struct scenario *scenario, struct namespace_view *view);
-/* Plans the deploy with the volumes that have `returns`, and sets `refit` if it is accepted.
+/* Plans the deploy with the volumes that have `returns`, and sets `placement` if it is accepted.
  * Returns 0, or with `failure` -EPERM if the planner refuses it, and -ENOSPC if the copies cannot
  * be made.
  */

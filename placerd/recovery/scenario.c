@@ -76,13 +76,13 @@ const struct image_seen *scenario_image(const struct scenario *scenario, const c
 	return NULL;
 }
 
-struct salvage_machine *scenario_copies(const struct scenario *scenario)
+struct copy_holder *scenario_copies(const struct scenario *scenario)
 {
-	struct salvage_machine *machines = xcalloc(scenario->n_machines + 1, sizeof(*machines));
+	struct copy_holder *machines = xcalloc(scenario->n_machines + 1, sizeof(*machines));
 
 	for (size_t i = 0; i < scenario->n_machines; i++)
-		machines[i] = (struct salvage_machine){ .member = scenario->machines[i].member,
-							.listed = scenario->machines[i].copies };
+		machines[i] = (struct copy_holder){ .member = scenario->machines[i].member,
+						    .listed = scenario->machines[i].copies };
 	return machines;
 }
 

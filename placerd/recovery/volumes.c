@@ -25,16 +25,16 @@ static void group_clear(struct group *group)
 
 /* --- the ranking */
 
-static bool is_usable(const struct salvage_choice *choice)
+static bool is_usable(const struct ranked_copy *choice)
 {
-	return salvage_is_readable(choice) && !(choice->copy && choice->copy->error);
+	return copy_ranking_is_readable(choice) && !(choice->copy && choice->copy->error);
 }
 
-static char *why_unusable(const struct salvage_choice *choice)
+static char *why_unusable(const struct ranked_copy *choice)
 {
-	_cleanup_free_ char *step = salvage_step(choice);
+	_cleanup_free_ char *step = copy_ranking_step(choice);
 
-	if (choice->descent == DESCENT_EARLIER)
+	if (choice->ancestry == ANCESTRY_EARLIER)
 		return xstrdup(UNRELATED);
 	if (choice->copy->error)
 		return xstrdup(choice->copy->error);
@@ -43,15 +43,16 @@ static char *why_unusable(const struct salvage_choice *choice)
 
 static void rank(const struct failover *failover, struct lost_volume *volume)
 {
-	const struct salvage salvage = { .head = failover->view->head,
-					 .volume = volume->record->name,
-					 .record = volume->record,
-					 .manifest = failover->view->manifest,
-					 .machines = failover->machines,
-					 .n_machines = failover->scenario->n_machines,
-					 .offsite = failover->scenario->input->request->offsite };
+	const struct copy_search search = { .head = failover->view->head,
+					    .volume = volume->record->name,
+					    .record = volume->record,
+					    .manifest = failover->view->manifest,
+					    .machines = failover->machines,
+					    .n_machines = failover->scenario->n_machines,
+					    .offsite =
+						    failover->scenario->input->request->offsite };
 
-	volume->choices = salvage_rank(&salvage, &volume->n_choices);
+	volume->choices = copy_ranking_list(&search, &volume->n_choices);
 	volume->reasons = (char **)xcalloc(volume->n_choices + 1, sizeof(*volume->reasons));
 	for (size_t i = 0; i < volume->n_choices; i++)
 		if (!is_usable(&volume->choices[i]))
@@ -95,7 +96,7 @@ void volumes_clear(struct failover *failover)
 			free(volume->reasons[j]);
 		free((void *)volume->reasons);
 		free(volume->adaptation);
-		salvage_choices_free(volume->choices, volume->n_choices);
+		ranked_copies_free(volume->choices, volume->n_choices);
 	}
 	free(failover->volumes);
 	failover_clear(failover);
@@ -178,7 +179,7 @@ static char *search(struct failover *failover, const struct group *group)
 static struct group group_of(const struct failover *failover, const struct lost_volume *first)
 {
 	_cleanup_(strv_freep) char **names =
-		refit_group(failover->view->manifest, first->record->name);
+		restore_placement_group(failover->view->manifest, first->record->name);
 	struct group group = { NULL, 0 };
 
 	for (size_t i = 0; i < failover->n_volumes; i++)
@@ -191,9 +192,9 @@ static struct group group_of(const struct failover *failover, const struct lost_
 static void choose_group(struct failover *failover, const struct lost_volume *first)
 {
 	_cleanup_(group_clear) struct group group = group_of(failover, first);
-	_cleanup_(strv_freep) char **earlier = strv_copy(failover->refit.notes);
+	_cleanup_(strv_freep) char **earlier = strv_copy(failover->placement.notes);
 	_cleanup_free_ char *reason = search(failover, &group);
-	char **note = failover->refit.notes;
+	char **note = failover->placement.notes;
 
 	while (note && *note && strv_contains(earlier, *note))
 		note++;
@@ -227,7 +228,7 @@ void volumes_choose_saved(struct failover *failover)
 
 /* --- the report */
 
-static enum risk_copy kind_of(const struct salvage_choice *choice)
+static enum risk_copy kind_of(const struct ranked_copy *choice)
 {
 	if (!choice->copy)
 		return RISK_BACKUP;
@@ -237,31 +238,31 @@ static enum risk_copy kind_of(const struct salvage_choice *choice)
 }
 
 /* Returns the copy that the volume gets, or the newest one of a volume that nothing mounts. */
-static const struct salvage_choice *shown_choice(const struct lost_volume *volume)
+static const struct ranked_copy *shown_choice(const struct lost_volume *volume)
 {
 	if (volume->at >= volume->n_choices || (volume->mounted && !volume->returns) ||
-	    volume->choices[volume->at].descent == DESCENT_EARLIER)
+	    volume->choices[volume->at].ancestry == ANCESTRY_EARLIER)
 		return NULL;
 	return &volume->choices[volume->at];
 }
 
 static struct risk_volume row_of(const struct failover *failover, const struct lost_volume *volume)
 {
-	const struct salvage_choice *used = shown_choice(volume);
+	const struct ranked_copy *used = shown_choice(volume);
 	struct risk_volume row = { .ns = xstrdup(failover->view->head->ns),
 				   .volume = xstrdup(volume->record->name),
 				   .machine = xstrdup(volume->record->machine) };
 
 	for (size_t i = 0; i < volume->n_choices && &volume->choices[i] != used; i++) {
-		_cleanup_free_ char *copy = salvage_describe(&volume->choices[i]);
+		_cleanup_free_ char *copy = copy_ranking_describe(&volume->choices[i]);
 
 		if (volume->reasons[i])
 			strv_push(&row.refused,
 				  xasprintf("%s is not used: %s", copy, volume->reasons[i]));
 	}
-	for (size_t i = 0; volume->returns && i < failover->refit.n_fills; i++)
-		if (!row.to && streq(failover->refit.fills[i].fill.volume, row.volume))
-			row.to = xstrdup(failover->refit.fills[i].fill.machine);
+	for (size_t i = 0; volume->returns && i < failover->placement.n_fills; i++)
+		if (!row.to && streq(failover->placement.fills[i].fill.volume, row.volume))
+			row.to = xstrdup(failover->placement.fills[i].fill.machine);
 	if (used) {
 		row.copy = (int)kind_of(used);
 		row.taken = xstrdup(used->taken);
@@ -276,11 +277,11 @@ static void warn_of_data(const struct failover *failover, struct risk_loss *loss
 
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		const struct lost_volume *volume = &failover->volumes[i];
-		const struct salvage_choice *used = volume->returns ? shown_choice(volume) : NULL;
+		const struct ranked_copy *used = volume->returns ? shown_choice(volume) : NULL;
 
 		if (!used)
 			continue;
-		if (used->descent == DESCENT_LOST)
+		if (used->ancestry == ANCESTRY_LOST)
 			strv_push(
 				&loss->notes,
 				xasprintf(

@@ -394,18 +394,18 @@ char **schedules_names(const struct timetable *timetable);
 int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
 			   struct failure *failure);
 
-/* --- stakes.c (pure): what the cluster loses with a machine */
-struct stakes {
+/* --- volume-loss.c (pure): what the cluster loses with a machine */
+struct volume_loss {
 	char **volumes; /* NS/VOLUME, with a remark if it is shared or uncommitted */
 	size_t binding; /* number of these that are not shared, and bind services to the machine */
 	size_t instances;
 };
 /* Adds what a namespace has on the machine with this id. */
-void stakes_add(struct stakes *stakes, const struct head *head, const char *machine);
+void volume_loss_add(struct volume_loss *loss, const struct head *head, const char *machine);
 /* Returns "volumes shop/data, shop/cache (shared)", or NULL if there is no volume. The caller owns
  * the result. */
-char *stakes_text(const struct stakes *stakes);
-void stakes_clear(struct stakes *stakes);
+char *volume_loss_text(const struct volume_loss *loss);
+void volume_loss_clear(struct volume_loss *loss);
 
 /* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */

@@ -18,7 +18,7 @@ struct offsite_mark {
 /* The last good backup of one volume. */
 struct offsite_copy {
 	int64_t at_s;  /* the instant of its data */
-	int64_t epoch; /* of its snapshot, as from descent_epoch(); 0: not known */
+	int64_t epoch; /* of its snapshot, as from ancestry_epoch(); 0: not known */
 	int64_t bytes; /* of its archive; 0: not known */
 	char *backup;  /* its id, or NULL; borrowed, like the next field */
 	struct offsite_mark *mark;

@@ -9,32 +9,32 @@
 #include "lib/model/rules/restore-placement.h"
 
 /* A deploy gives a new copy the first generation above its epoch that is free. */
-int64_t descent_first_epoch(int64_t generation)
+int64_t ancestry_first_epoch(int64_t generation)
 {
 	return generation - 1;
 }
 
-int64_t descent_made_epoch(const struct volume_copy *copy)
+int64_t ancestry_made_epoch(const struct volume_copy *copy)
 {
-	return copy->promoted ?: descent_first_epoch(copy->generation);
+	return copy->promoted ?: ancestry_first_epoch(copy->generation);
 }
 
-int64_t descent_epoch(const struct volume_copy *copy)
+int64_t ancestry_epoch(const struct volume_copy *copy)
 {
-	return copy->capture->epoch ?: descent_first_epoch(copy->generation);
+	return copy->capture->epoch ?: ancestry_first_epoch(copy->generation);
 }
 
-bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b)
+bool ancestry_is_newer(const struct volume_copy *a, const struct volume_copy *b)
 {
-	return descent_epoch(a) > descent_epoch(b);
+	return ancestry_epoch(a) > ancestry_epoch(b);
 }
 
-enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch)
+enum ancestry ancestry_of_epoch(const struct head_volume *record, int64_t epoch)
 {
 	for (size_t i = 0; i < record->n_gaps; i++)
 		if (epoch > record->gaps[i].after && epoch < record->gaps[i].before)
-			return record->gaps[i].after ? DESCENT_LOST : DESCENT_EARLIER;
-	return DESCENT_ANCESTOR;
+			return record->gaps[i].after ? ANCESTRY_LOST : ANCESTRY_EARLIER;
+	return ANCESTRY_ANCESTOR;
 }
 
 static bool ends_in(const struct gap *gap, int64_t first, int64_t last)
@@ -42,7 +42,7 @@ static bool ends_in(const struct gap *gap, int64_t first, int64_t last)
 	return gap && first < gap->before && last > gap->after && last <= gap->before;
 }
 
-const struct gap *descent_gap_of(const struct head_volume *record, int64_t first, int64_t last)
+const struct gap *ancestry_gap_of(const struct head_volume *record, int64_t first, int64_t last)
 {
 	const struct gap *found = NULL;
 
@@ -55,58 +55,58 @@ const struct gap *descent_gap_of(const struct head_volume *record, int64_t first
 	return found;
 }
 
-bool descent_is_download(const struct capture *capture)
+bool ancestry_is_download(const struct capture *capture)
 {
 	return !capture->source && str_starts(capture->name ?: "", RESTORATION_LABEL);
 }
 
-enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
+enum ancestry ancestry_of(const struct head_volume *record, const struct volume_copy *copy)
 {
-	enum descent descent = DESCENT_ANCESTOR;
+	enum ancestry ancestry = ANCESTRY_ANCESTOR;
 
 	/* The epoch of a download is that of its arrival. It has only the writes of its backup. */
-	if (!record || descent_is_download(copy->capture))
-		return DESCENT_ANCESTOR;
-	descent = descent_of_epoch(record, descent_epoch(copy));
-	if (descent == DESCENT_ANCESTOR && descent_is_ahead(record, copy->capture->source))
-		return DESCENT_LOST;
-	return descent;
+	if (!record || ancestry_is_download(copy->capture))
+		return ANCESTRY_ANCESTOR;
+	ancestry = ancestry_of_epoch(record, ancestry_epoch(copy));
+	if (ancestry == ANCESTRY_ANCESTOR && ancestry_is_ahead(record, copy->capture->source))
+		return ANCESTRY_LOST;
+	return ancestry;
 }
 
-const char *descent_text(enum descent descent)
+const char *ancestry_text(enum ancestry ancestry)
 {
-	return descent == DESCENT_EARLIER ? "is of an earlier volume with this name"
-					  : "has writes that the volume has lost";
+	return ancestry == ANCESTRY_EARLIER ? "is of an earlier volume with this name"
+					    : "has writes that the volume has lost";
 }
 
-bool descent_is_standby(const struct head_volume *record, const struct volume_copy *copy)
+bool ancestry_is_standby(const struct head_volume *record, const struct volume_copy *copy)
 {
 	return copy->capture && copy->capture->kind == CAPTURE_STANDBY && !copy->absent &&
 	       (!record || streq(record->name, copy->volume)) &&
-	       descent_of(record, copy) == DESCENT_ANCESTOR;
+	       ancestry_of(record, copy) == ANCESTRY_ANCESTOR;
 }
 
-bool descent_is_ahead(const struct head_volume *record, int64_t generation)
+bool ancestry_is_ahead(const struct head_volume *record, int64_t generation)
 {
 	int64_t known = record->n_gaps ? record->gaps[record->n_gaps - 1].before : 0;
 
-	return generation > record->generation && descent_first_epoch(generation) > known;
+	return generation > record->generation && ancestry_first_epoch(generation) > known;
 }
 
-bool descent_copy_is_ahead(const struct head_volume *record, const struct volume_copy *copy)
+bool ancestry_copy_is_ahead(const struct head_volume *record, const struct volume_copy *copy)
 {
 	return copy->generation != record->generation &&
-	       descent_is_ahead(record, copy->promoted ? copy->promoted + 1 : copy->generation);
+	       ancestry_is_ahead(record, copy->promoted ? copy->promoted + 1 : copy->generation);
 }
 
-bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
+bool ancestry_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
 {
 	return record->mode != VOLUME_SHARED && copy->state == COPY_LIVE &&
-	       (copy->guarded || copy->received) && descent_copy_is_ahead(record, copy);
+	       (copy->guarded || copy->received) && ancestry_copy_is_ahead(record, copy);
 }
 
-char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
-			 int64_t generation)
+char *ancestry_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
+			  int64_t generation)
 {
 	return xasprintf("to continue with the newer data, run `ployzctl volume adopt %s/%s --on "
 			 "%s`; to delete it, run `ployzctl volume rm %s/%s --on %s --generation "
@@ -115,7 +115,7 @@ char *descent_ahead_step(const char *ns, const struct head_volume *record, const
 			 (long long)generation);
 }
 
-char *descent_snapshot_step(const struct volume_copy *copy, const char *machine)
+char *ancestry_snapshot_step(const struct volume_copy *copy, const char *machine)
 {
 	return xasprintf("to replace the volume's data with it, run `ployzctl volume restore %s/%s "
 			 "%s --generation %lld`; to delete it, run `ployzctl volume rm %s/%s "
@@ -124,9 +124,9 @@ char *descent_snapshot_step(const struct volume_copy *copy, const char *machine)
 			 copy->ns, copy->volume, machine, (long long)copy->generation);
 }
 
-const struct head_volume *descent_needs_image(const struct head *head,
-					      const struct head_service *service,
-					      const char *machine)
+const struct head_volume *ancestry_needs_image(const struct head *head,
+					       const struct head_service *service,
+					       const char *machine)
 {
 	const char *home = service->n_slots && service->digest ? service->slots[0].machine : NULL;
 
@@ -140,7 +140,7 @@ const struct head_volume *descent_needs_image(const struct head *head,
 	return NULL;
 }
 
-void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
+void ancestry_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
 {
 	if (!after)
 		record->n_gaps = 0;
@@ -153,7 +153,7 @@ void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
 	*array_add(record->gaps, record->n_gaps) = (struct gap){ after, epoch };
 }
 
-void descent_add_ancestor(struct head_volume *record, int64_t epoch)
+void ancestry_add_ancestor(struct head_volume *record, int64_t epoch)
 {
 	_cleanup_free_ struct gap *gaps = steal(record->gaps);
 	size_t count = record->n_gaps;
@@ -162,13 +162,13 @@ void descent_add_ancestor(struct head_volume *record, int64_t epoch)
 	for (size_t i = 0; i < count; i++) {
 		bool inside = epoch > gaps[i].after && epoch < gaps[i].before;
 
-		descent_add_gap(record, gaps[i].after, inside ? epoch : gaps[i].before);
+		ancestry_add_gap(record, gaps[i].after, inside ? epoch : gaps[i].before);
 		if (inside)
-			descent_add_gap(record, epoch, gaps[i].before);
+			ancestry_add_gap(record, epoch, gaps[i].before);
 	}
 }
 
-void descent_set_rewound(struct head_volume *record, int64_t after, int64_t epoch)
+void ancestry_set_rewound(struct head_volume *record, int64_t after, int64_t epoch)
 {
 	free(steal(record->rewound));
 	if (!after)

@@ -5,7 +5,7 @@
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/move-check.h"
 
-char *salvage_describe(const struct salvage_choice *choice)
+char *copy_ranking_describe(const struct ranked_copy *choice)
 {
 	const struct capture *capture = choice->copy ? choice->copy->capture : NULL;
 
@@ -16,25 +16,25 @@ char *salvage_describe(const struct salvage_choice *choice)
 	if (capture)
 		return xasprintf("snapshot %s of %s", capture->name,
 				 capture->taken ?: "unknown age");
-	if (!salvage_is_old(choice->copy))
+	if (!copy_ranking_is_old(choice->copy))
 		return xstrdup("the unrecorded copy");
-	if (salvage_is_leftover(choice->copy))
+	if (copy_ranking_is_leftover(choice->copy))
 		return xstrdup("the copy of a failed attempt");
-	return xstrdup(choice->descent == DESCENT_ANCESTOR ? "the data from before the move"
-							   : "the replaced copy");
+	return xstrdup(choice->ancestry == ANCESTRY_ANCESTOR ? "the data from before the move"
+							     : "the replaced copy");
 }
 
-char *salvage_adoption(const char *machine, const struct volume_copy *copy)
+char *copy_ranking_adoption(const char *machine, const struct volume_copy *copy)
 {
-	_cleanup_free_ char *what = salvage_describe(&(struct salvage_choice){ .copy = copy });
-	_cleanup_free_ char *command = salvage_adopt_command(machine, NULL, copy);
+	_cleanup_free_ char *what = copy_ranking_describe(&(struct ranked_copy){ .copy = copy });
+	_cleanup_free_ char *command = copy_ranking_adopt_command(machine, NULL, copy);
 
 	return xasprintf("to use %s, run `%s`", what, command);
 }
 
 /* A replaced copy never runs again, so its adoption needs room for another one. Not every caller
  * has measured it. */
-static void put_room(struct strbuf *text, const struct salvage_choice *choice)
+static void put_room(struct strbuf *text, const struct ranked_copy *choice)
 {
 	const struct volume_copy *copy = choice->copy;
 	const int64_t room = copy ? choice->machine->listed->free_bytes : -1;
@@ -51,21 +51,21 @@ static void put_room(struct strbuf *text, const struct salvage_choice *choice)
 	strbuf_printf(text, ", make room for %s on machine %s", size, choice->machine->member->id);
 }
 
-static void put_step(struct strbuf *text, const struct salvage_choice *choice)
+static void put_step(struct strbuf *text, const struct ranked_copy *choice)
 {
-	_cleanup_free_ char *what = salvage_describe(choice);
+	_cleanup_free_ char *what = copy_ranking_describe(choice);
 
-	if (choice->method == SALVAGE_FAILOVER)
+	if (choice->method == CONTINUE_BY_FAILOVER)
 		strbuf_printf(text, "to continue on machine %s with %s",
 			      choice->machine->member->id, what);
 	else
 		strbuf_printf(text, "to use %s", what);
 	if (choice->obstacle)
 		strbuf_printf(text, " (no failover is possible: %s)", choice->obstacle);
-	if (choice->descent == DESCENT_LOST)
+	if (choice->ancestry == ANCESTRY_LOST)
 		strbuf_puts(text,
 			    ", which may have writes that a failover or restore has discarded");
-	if (choice->descent == DESCENT_EARLIER)
+	if (choice->ancestry == ANCESTRY_EARLIER)
 		strbuf_puts(text,
 			    ", which is from before the volume was created, imported or adopted");
 	put_room(text, choice);
@@ -79,7 +79,7 @@ static void put_step(struct strbuf *text, const struct salvage_choice *choice)
 			choice->machine->member->id);
 }
 
-char *salvage_step(const struct salvage_choice *choice)
+char *copy_ranking_step(const struct ranked_copy *choice)
 {
 	struct strbuf text = STRBUF_INIT;
 
@@ -89,15 +89,15 @@ char *salvage_step(const struct salvage_choice *choice)
 
 /* Whether an operator may prefer the later choice: it lacks the discarded writes, or it needs no
  * adoption or no repository. */
-static bool is_alternative(const struct salvage_choice *first, const struct salvage_choice *later)
+static bool is_alternative(const struct ranked_copy *first, const struct ranked_copy *later)
 {
-	if (later->descent != DESCENT_ANCESTOR)
+	if (later->ancestry != ANCESTRY_ANCESTOR)
 		return false;
-	return first->descent != DESCENT_ANCESTOR ||
-	       (first->method != SALVAGE_FAILOVER && later->method != SALVAGE_ADOPTION);
+	return first->ancestry != ANCESTRY_ANCESTOR ||
+	       (first->method != CONTINUE_BY_FAILOVER && later->method != CONTINUE_BY_ADOPTION);
 }
 
-static void put_silent_standby(struct strbuf *text, const struct salvage *s)
+static void put_silent_standby(struct strbuf *text, const struct copy_search *s)
 {
 	for (size_t i = 0; s->record && i < s->n_machines; i++) {
 		const char *id = s->machines[i].member->id;
@@ -111,19 +111,20 @@ static void put_silent_standby(struct strbuf *text, const struct salvage *s)
 }
 
 /* The standbys in agentd's status lack the names that an adoption needs. */
-static char *offer_of(const struct salvage *s, const struct salvage_choice *choices, size_t count)
+static char *offer_of(const struct copy_search *s, const struct ranked_copy *choices, size_t count)
 {
 	struct strbuf text = STRBUF_INIT;
 
-	if (s->names_failover && salvage_needs_failover(s) && salvage_is_readable(choices)) {
+	if (s->names_failover && copy_ranking_needs_failover(s) &&
+	    copy_ranking_is_readable(choices)) {
 		strbuf_printf(&text, "run `ployzctl failover %s`", s->record->machine);
 		put_silent_standby(&text, s);
 		return strbuf_steal(&text);
 	}
 	if ((s->offsite_unknown && !choices[0].current) ||
-	    (choices[0].method == SALVAGE_ADOPTION && salvage_is_old(choices[0].copy) &&
+	    (choices[0].method == CONTINUE_BY_ADOPTION && copy_ranking_is_old(choices[0].copy) &&
 	     !choices[0].copy->engine_name))
-		return xasprintf(NEXT_SALVAGE, s->head->ns, s->volume);
+		return xasprintf(NEXT_SHOW_COPIES, s->head->ns, s->volume);
 	put_step(&text, &choices[0]);
 	for (size_t i = 1; i < count && !s->offsite_unknown; i++)
 		if (is_alternative(&choices[0], &choices[i])) {
@@ -136,28 +137,28 @@ static char *offer_of(const struct salvage *s, const struct salvage_choice *choi
 	return strbuf_steal(&text);
 }
 
-char *salvage_offer(const struct salvage *s)
+char *copy_ranking_offer(const struct copy_search *s)
 {
 	size_t count = 0;
-	struct salvage_choice *choices = salvage_rank(s, &count);
+	struct ranked_copy *choices = copy_ranking_list(s, &count);
 	char *offer = count ? offer_of(s, choices, count) : NULL;
 
-	salvage_choices_free(choices, count);
+	ranked_copies_free(choices, count);
 	return offer;
 }
 
-char *salvage_warning(const struct salvage *s, const struct volume_copy *used)
+char *copy_ranking_warning(const struct copy_search *s, const struct volume_copy *used)
 {
 	size_t count = 0;
-	struct salvage_choice *choices = salvage_rank(s, &count);
+	struct ranked_copy *choices = copy_ranking_list(s, &count);
 	struct strbuf text = STRBUF_INIT;
 
-	if (count && choices[0].copy != used && choices[0].descent != DESCENT_EARLIER) {
+	if (count && choices[0].copy != used && choices[0].ancestry != ANCESTRY_EARLIER) {
 		strbuf_printf(&text,
 			      "warning: volume %s/%s has a newer copy; instead of this command, ",
 			      s->head->ns, s->volume);
 		put_step(&text, &choices[0]);
 	}
-	salvage_choices_free(choices, count);
+	ranked_copies_free(choices, count);
 	return text.text;
 }

@@ -4,7 +4,7 @@
 #include "lib/model/rules/copy-ranking.h"
 
 /* Returns the machine of the record, or NULL if that is not a member. */
-static const struct salvage_machine *home_of(const struct salvage *s)
+static const struct copy_holder *home_of(const struct copy_search *s)
 {
 	for (size_t i = 0; s->record && i < s->n_machines; i++)
 		if (streq(s->machines[i].member->id, s->record->machine))
@@ -12,9 +12,9 @@ static const struct salvage_machine *home_of(const struct salvage *s)
 	return NULL;
 }
 
-const char *salvage_unknown(const struct salvage *s)
+const char *copy_ranking_unknown(const struct copy_search *s)
 {
-	const struct salvage_machine *home = home_of(s);
+	const struct copy_holder *home = home_of(s);
 
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (&s->machines[i] != home && !s->machines[i].listed)
@@ -24,7 +24,7 @@ const char *salvage_unknown(const struct salvage *s)
 
 /* --- failovers */
 
-char **salvage_group(const struct manifest *manifest, const struct service *service)
+char **copy_ranking_group(const struct manifest *manifest, const struct service *service)
 {
 	char **names = NULL;
 
@@ -50,7 +50,7 @@ static bool is_among(const char *value, char *const *wanted)
 }
 
 /* The label `arch` is optional, because the engine reports the architecture. */
-bool salvage_admits(const struct placement *placement, const struct member *member)
+bool copy_ranking_admits(const struct placement *placement, const struct member *member)
 {
 	for (size_t i = 0; i < placement->labels.count; i++) {
 		const struct pair *wanted = &placement->labels.items[i];
@@ -67,8 +67,7 @@ bool salvage_admits(const struct placement *placement, const struct member *memb
 
 /* Returns the machine's newest standby of a volume, or NULL. */
 static const struct volume_copy *standby_on(const struct head *head,
-					    const struct salvage_machine *machine,
-					    const char *volume)
+					    const struct copy_holder *machine, const char *volume)
 {
 	const struct head_volume *record = head_volume(head, volume, NULL);
 	const struct volume_copy *found = NULL;
@@ -77,16 +76,16 @@ static const struct volume_copy *standby_on(const struct head *head,
 		const struct volume_copy *copy = &machine->listed->copies[i];
 
 		if (streq(copy->ns, head->ns) && streq(copy->volume, volume) &&
-		    descent_is_standby(record, copy) && (!found || descent_is_newer(copy, found)))
+		    ancestry_is_standby(record, copy) && (!found || ancestry_is_newer(copy, found)))
 			found = copy;
 	}
 	return found;
 }
 
-static char *volume_obstacle(const struct salvage *s, const struct salvage_machine *to,
+static char *volume_obstacle(const struct copy_search *s, const struct copy_holder *to,
 			     const char *volume)
 {
-	const struct salvage_machine *home = home_of(s);
+	const struct copy_holder *home = home_of(s);
 	const struct head_volume *record =
 		s->record ? head_volume(s->head, volume, s->record->machine) : NULL;
 
@@ -102,7 +101,7 @@ static char *volume_obstacle(const struct salvage *s, const struct salvage_machi
 		const struct service *service = &s->manifest->services[i];
 
 		if (service_mounts(service, volume) &&
-		    !salvage_admits(&service->placement, to->member))
+		    !copy_ranking_admits(&service->placement, to->member))
 			return xasprintf("the `placement` of service %s excludes machine %s",
 					 service->name, to->member->id);
 	}
@@ -110,7 +109,7 @@ static char *volume_obstacle(const struct salvage *s, const struct salvage_machi
 }
 
 /* Returns why the volumes cannot fail over together, or NULL. */
-static char *group_obstacle(const struct salvage *s, const struct salvage_machine *to,
+static char *group_obstacle(const struct copy_search *s, const struct copy_holder *to,
 			    char *const *group)
 {
 	char *obstacle = NULL;
@@ -124,8 +123,7 @@ static char *group_obstacle(const struct salvage *s, const struct salvage_machin
 
 /* Returns the oldest of the machine's standbys of these volumes, or NULL if it lacks one. */
 static const struct volume_copy *oldest_on(const struct head *head,
-					   const struct salvage_machine *machine,
-					   char *const *group)
+					   const struct copy_holder *machine, char *const *group)
 {
 	const struct volume_copy *oldest = NULL;
 
@@ -134,17 +132,17 @@ static const struct volume_copy *oldest_on(const struct head *head,
 
 		if (!copy)
 			return NULL;
-		if (!oldest || descent_is_newer(oldest, copy))
+		if (!oldest || ancestry_is_newer(oldest, copy))
 			oldest = copy;
 	}
 	return oldest;
 }
 
-const struct salvage_machine *salvage_failover_machine(const struct salvage *s,
-						       const struct service *service)
+const struct copy_holder *copy_ranking_failover_machine(const struct copy_search *s,
+							const struct service *service)
 {
-	_cleanup_(strv_freep) char **group = salvage_group(s->manifest, service);
-	const struct salvage_machine *best = NULL;
+	_cleanup_(strv_freep) char **group = copy_ranking_group(s->manifest, service);
+	const struct copy_holder *best = NULL;
 	const struct volume_copy *best_copy = NULL;
 	bool best_usable = false;
 
@@ -154,7 +152,7 @@ const struct salvage_machine *salvage_failover_machine(const struct salvage *s,
 		const bool usable = !obstacle;
 
 		if (!copy || (best_usable && !usable) ||
-		    (best && usable == best_usable && !descent_is_newer(copy, best_copy)))
+		    (best && usable == best_usable && !ancestry_is_newer(copy, best_copy)))
 			continue;
 		best = &s->machines[i];
 		best_copy = copy;
@@ -163,10 +161,10 @@ const struct salvage_machine *salvage_failover_machine(const struct salvage *s,
 	return best;
 }
 
-struct fill *salvage_fills(const struct salvage *s, const struct salvage_choice *choice,
-			   size_t *ret_count)
+struct fill *copy_ranking_fills(const struct copy_search *s, const struct ranked_copy *choice,
+				size_t *ret_count)
 {
-	_cleanup_(strv_freep) char **group = salvage_group(s->manifest, choice->service);
+	_cleanup_(strv_freep) char **group = copy_ranking_group(s->manifest, choice->service);
 	struct fill *fills = NULL;
 	size_t count = 0;
 
@@ -187,7 +185,7 @@ struct fill *salvage_fills(const struct salvage *s, const struct salvage_choice 
 	return fills;
 }
 
-void salvage_fills_free(struct fill *fills, size_t count)
+void copy_ranking_fills_free(struct fill *fills, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
 		codec_clear(&fill_schema, &fills[i]);
@@ -195,7 +193,7 @@ void salvage_fills_free(struct fill *fills, size_t count)
 }
 
 /* The command needs --to only if another machine has a standby too. */
-static char *failover_command(const struct salvage *s, const struct salvage_choice *choice)
+static char *failover_command(const struct copy_search *s, const struct ranked_copy *choice)
 {
 	bool several = false;
 
@@ -209,13 +207,13 @@ static char *failover_command(const struct salvage *s, const struct salvage_choi
 
 /* --- adoptions */
 
-bool salvage_is_old(const struct volume_copy *copy)
+bool copy_ranking_is_old(const struct volume_copy *copy)
 {
 	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT || copy->capture;
 }
 
-const struct volume_copy *salvage_default_copy(const struct volume_listed *listed, const char *ns,
-					       const char *volume)
+const struct volume_copy *copy_ranking_default_copy(const struct volume_listed *listed,
+						    const char *ns, const char *volume)
 {
 	const struct volume_copy *found = NULL;
 
@@ -223,26 +221,27 @@ const struct volume_copy *salvage_default_copy(const struct volume_listed *liste
 		const struct volume_copy *copy = &listed->copies[i];
 
 		if (streq(copy->ns, ns) && streq(copy->volume, volume) &&
-		    volume_copy_is_complete(copy) && !salvage_is_old(copy) &&
+		    volume_copy_is_complete(copy) && !copy_ranking_is_old(copy) &&
 		    (!found || copy->generation > found->generation))
 			found = copy;
 	}
 	return found;
 }
 
-char *salvage_adopt_command(const char *machine, const struct volume_listed *listed,
-			    const struct volume_copy *copy)
+char *copy_ranking_adopt_command(const char *machine, const struct volume_listed *listed,
+				 const struct volume_copy *copy)
 {
 	const char *source = copy->engine_name ?: "ENGINE-VOLUME";
-	const bool named = salvage_is_old(copy) ||
-			   (listed && copy != salvage_default_copy(listed, copy->ns, copy->volume));
+	const bool named =
+		copy_ranking_is_old(copy) ||
+		(listed && copy != copy_ranking_default_copy(listed, copy->ns, copy->volume));
 
 	return xasprintf("ployzctl volume adopt %s/%s --on %s%s%s", copy->ns, copy->volume, machine,
 			 named ? " --from " : "", named ? source : "");
 }
 
 /* Returns the first service that mounts the volume, or NULL. */
-static const struct service *mounting_service(const struct salvage *s)
+static const struct service *mounting_service(const struct copy_search *s)
 {
 	for (size_t i = 0; s->manifest && i < s->manifest->n_services; i++)
 		if (service_mounts(&s->manifest->services[i], s->volume))
@@ -251,17 +250,17 @@ static const struct service *mounting_service(const struct salvage *s)
 }
 
 /* Whether the `placement` of every service that mounts the volume permits the member. */
-static bool admits_services(const struct salvage *s, const struct member *member)
+static bool admits_services(const struct copy_search *s, const struct member *member)
 {
 	for (size_t i = 0; s->manifest && i < s->manifest->n_services; i++)
 		if (service_mounts(&s->manifest->services[i], s->volume) &&
-		    !salvage_admits(&s->manifest->services[i].placement, member))
+		    !copy_ranking_admits(&s->manifest->services[i].placement, member))
 			return false;
 	return true;
 }
 
 /* Returns the command that moves the adopted volume to where its services may run, or NULL. */
-static char *migration_command(const struct salvage *s)
+static char *migration_command(const struct copy_search *s)
 {
 	const struct service *service = mounting_service(s);
 
@@ -278,16 +277,17 @@ static char *migration_command(const struct salvage *s)
 
 /* An adoption only changes the record. A rollback to the committed revision starts the services,
  * also after the commits of other recoveries. */
-static char **adoption_commands(const struct salvage *s, struct salvage_choice *choice)
+static char **adoption_commands(const struct copy_search *s, struct ranked_copy *choice)
 {
-	const struct salvage_machine *home = home_of(s);
+	const struct copy_holder *home = home_of(s);
 	const struct member *to = choice->machine->member;
 	const bool mounted = s->manifest ? mounting_service(s) != NULL : s->head->n_services > 0;
 	char **commands = NULL, *migration = NULL;
 
 	if (home && !home->listed)
 		strv_push(&commands, xasprintf("ployzctl machine rm --force %s", home->member->id));
-	strv_push(&commands, salvage_adopt_command(to->id, choice->machine->listed, choice->copy));
+	strv_push(&commands,
+		  copy_ranking_adopt_command(to->id, choice->machine->listed, choice->copy));
 	if (!mounted)
 		return commands;
 	if (!admits_services(s, to)) {
@@ -305,18 +305,18 @@ static char **adoption_commands(const struct salvage *s, struct salvage_choice *
 }
 
 /* A copy that lacks no write is adopted as it is, and one in an unsettled move cannot be read. */
-bool salvage_is_readable(const struct salvage_choice *choice)
+bool copy_ranking_is_readable(const struct ranked_copy *choice)
 {
 	const struct volume_copy *copy = choice->copy;
 
-	if (choice->current || choice->descent == DESCENT_EARLIER)
+	if (choice->current || choice->ancestry == ANCESTRY_EARLIER)
 		return false;
-	return !copy || salvage_is_old(copy) || copy->state == COPY_LIVE;
+	return !copy || copy_ranking_is_old(copy) || copy->state == COPY_LIVE;
 }
 
-bool salvage_needs_failover(const struct salvage *s)
+bool copy_ranking_needs_failover(const struct copy_search *s)
 {
-	const struct salvage_machine *home = home_of(s);
+	const struct copy_holder *home = home_of(s);
 
 	return s->record && s->record->mode != VOLUME_SHARED && mounting_service(s) &&
 	       !(home && home->listed);
@@ -326,7 +326,7 @@ bool salvage_needs_failover(const struct salvage *s)
 
 /* An adoption needs no service and no other volume, so it serves every copy that cannot fail over.
  */
-void salvage_set_method(const struct salvage *s, struct salvage_choice *choice)
+void copy_ranking_set_method(const struct copy_search *s, struct ranked_copy *choice)
 {
 	const struct service *service = mounting_service(s);
 	_cleanup_(strv_freep) char **group = NULL;
@@ -335,7 +335,7 @@ void salvage_set_method(const struct salvage *s, struct salvage_choice *choice)
 		/* Without --at, a volume with `backup: false` starts empty. */
 		const bool dated = s->record && s->record->unsaved;
 
-		choice->method = SALVAGE_BACKUP;
+		choice->method = CONTINUE_BY_BACKUP;
 		strv_push(&choice->commands,
 			  xasprintf("ployzctl offsite restore %s/%s%s%s", s->head->ns, s->volume,
 				    dated ? " --at " : "", dated ? choice->taken : ""));
@@ -343,15 +343,15 @@ void salvage_set_method(const struct salvage *s, struct salvage_choice *choice)
 	}
 	if (s->record && service &&
 	    choice->copy == standby_on(s->head, choice->machine, s->volume)) {
-		group = salvage_group(s->manifest, service);
+		group = copy_ranking_group(s->manifest, service);
 		choice->obstacle = group_obstacle(s, choice->machine, group);
 	}
 	if (!group || choice->obstacle) {
-		choice->method = SALVAGE_ADOPTION;
+		choice->method = CONTINUE_BY_ADOPTION;
 		choice->commands = adoption_commands(s, choice);
 		return;
 	}
-	choice->method = SALVAGE_FAILOVER;
+	choice->method = CONTINUE_BY_FAILOVER;
 	choice->service = service;
 	strv_push(&choice->commands, failover_command(s, choice));
 }

@@ -11,12 +11,12 @@
 #include "lib/model/rules/rewind.h"
 
 struct entry {
-	struct salvage_choice choice;
+	struct ranked_copy choice;
 	int64_t epoch;	     /* of its last write */
 	bool follows_backup; /* by the clocks, although both have one epoch */
 };
 struct ranking {
-	const struct salvage *salvage;
+	const struct copy_search *search;
 	struct entry *entries;
 	size_t count;
 	struct offsite_copy backup; /* all 0: none */
@@ -27,10 +27,10 @@ struct ranking {
 /* What a restore has downloaded is older than its snapshot, and the backup stands for it. */
 static bool is_temporary(const struct capture *capture)
 {
-	return capture->kind == CAPTURE_EXPORT || descent_is_download(capture);
+	return capture->kind == CAPTURE_EXPORT || ancestry_is_download(capture);
 }
 
-static bool is_candidate(const struct salvage *s, const char *machine,
+static bool is_candidate(const struct copy_search *s, const char *machine,
 			 const struct volume_copy *copy)
 {
 	const struct head_volume *row = head_volume(s->head, s->volume, machine);
@@ -39,22 +39,22 @@ static bool is_candidate(const struct salvage *s, const char *machine,
 	    !volume_copy_is_complete(copy))
 		return false;
 	if (s->record && s->record->mode == VOLUME_SHARED)
-		return !row && !salvage_is_old(copy);
+		return !row && !copy_ranking_is_old(copy);
 	if (copy->capture)
 		return !is_temporary(copy->capture) &&
-		       descent_of(s->record, copy) != DESCENT_EARLIER;
-	if (salvage_is_old(copy))
+		       ancestry_of(s->record, copy) != ANCESTRY_EARLIER;
+	if (copy_ranking_is_old(copy))
 		return true;
 	return !(row && row->generation == copy->generation) &&
 	       !(s->head->open && streq(s->head->open->deploy, copy->deploy));
 }
 
-static void collect(struct ranking *ranking, const struct salvage_machine *machine)
+static void collect(struct ranking *ranking, const struct copy_holder *machine)
 {
 	for (size_t i = 0; machine->listed && i < machine->listed->n_copies; i++) {
 		const struct volume_copy *copy = &machine->listed->copies[i];
 
-		if (is_candidate(ranking->salvage, machine->member->id, copy))
+		if (is_candidate(ranking->search, machine->member->id, copy))
 			*array_add(ranking->entries, ranking->count) =
 				(struct entry){ .choice = { .machine = machine, .copy = copy } };
 	}
@@ -71,9 +71,9 @@ static bool precedes_backup(const struct ranking *ranking, const char *time)
 	       (int64_t)(usec / 1000000) <= ranking->backup.at_s;
 }
 
-bool salvage_is_leftover(const struct volume_copy *copy)
+bool copy_ranking_is_leftover(const struct volume_copy *copy)
 {
-	return copy->age && copy->age->epoch < descent_made_epoch(copy);
+	return copy->age && copy->age->epoch < ancestry_made_epoch(copy);
 }
 
 /* Whether a deploy that has not committed has left the copy. An older one was then still the volume
@@ -84,16 +84,16 @@ static bool is_attempt(const struct ranking *ranking, const struct volume_copy *
 		const struct volume_copy *other = ranking->entries[i].choice.copy;
 
 		if (!other->capture && other->opened > copy->opened &&
-		    descent_made_epoch(other) < descent_made_epoch(copy))
+		    ancestry_made_epoch(other) < ancestry_made_epoch(copy))
 			return true;
 	}
-	return copy->state == COPY_CONFIRMED || salvage_is_leftover(copy);
+	return copy->state == COPY_CONFIRMED || copy_ranking_is_leftover(copy);
 }
 
 /* Returns the next generation that is known to have been the volume, or INT64_MAX. */
 static int64_t successor_of(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	const struct head_volume *record = ranking->salvage->record;
+	const struct head_volume *record = ranking->search->record;
 	int64_t next = record ? record->generation : INT64_MAX;
 
 	for (size_t i = 0; i < ranking->count; i++) {
@@ -101,7 +101,7 @@ static int64_t successor_of(const struct ranking *ranking, const struct volume_c
 		const int64_t generation =
 			other->capture ? other->capture->source : other->generation;
 
-		if (descent_first_epoch(generation) > descent_made_epoch(copy) &&
+		if (ancestry_first_epoch(generation) > ancestry_made_epoch(copy) &&
 		    (other->capture || !is_attempt(ranking, other)))
 			next = MIN2(next, generation);
 	}
@@ -127,12 +127,12 @@ static int64_t failover_epoch(const struct head_volume *record, int64_t first, i
  * have been deleted, so the snapshots and the backup that followed its move also limit that. */
 static int64_t last_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	const int64_t first = descent_made_epoch(copy);
-	int64_t last = descent_first_epoch(successor_of(ranking, copy)), failover = 0;
+	const int64_t first = ancestry_made_epoch(copy);
+	int64_t last = ancestry_first_epoch(successor_of(ranking, copy)), failover = 0;
 
 	if (is_attempt(ranking, copy) || last < first)
 		return first;
-	failover = failover_epoch(ranking->salvage->record, first, last);
+	failover = failover_epoch(ranking->search->record, first, last);
 	if (failover)
 		last = failover;
 	if (copy->state != COPY_REPLACED)
@@ -141,8 +141,8 @@ static int64_t last_epoch(const struct ranking *ranking, const struct volume_cop
 		const struct volume_copy *other = ranking->entries[i].choice.copy;
 
 		if (other->capture && other->capture->source != copy->generation &&
-		    other->opened > copy->opened && descent_epoch(other) > first)
-			last = MIN2(last, descent_epoch(other) - 1);
+		    other->opened > copy->opened && ancestry_epoch(other) > first)
+			last = MIN2(last, ancestry_epoch(other) - 1);
 	}
 	if (ranking->backup.epoch > first && precedes_backup(ranking, copy->since))
 		last = MIN2(last, ranking->backup.epoch);
@@ -152,15 +152,15 @@ static int64_t last_epoch(const struct ranking *ranking, const struct volume_cop
 /* Whether the copy is the recorded one on a disk that has joined again, or has succeeded it. */
 static bool is_current(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	const struct head_volume *record = ranking->salvage->record;
+	const struct head_volume *record = ranking->search->record;
 
-	if (salvage_is_old(copy))
+	if (copy_ranking_is_old(copy))
 		return false;
 	if (record && copy->generation == record->generation)
 		return true;
 	if (copy->state == COPY_CONFIRMED)
 		return false;
-	return record ? descent_copy_is_ahead(record, copy)
+	return record ? ancestry_copy_is_ahead(record, copy)
 		      : successor_of(ranking, copy) == INT64_MAX;
 }
 
@@ -168,18 +168,18 @@ static bool is_current(const struct ranking *ranking, const struct volume_copy *
  * it was made. */
 static void apply_gaps(const struct head_volume *record, struct entry *entry, int64_t first)
 {
-	const struct gap *gap = descent_gap_of(record, first, entry->epoch);
+	const struct gap *gap = ancestry_gap_of(record, first, entry->epoch);
 
 	entry->choice.shared = gap ? gap->after : entry->epoch;
 	if (gap)
-		entry->choice.descent = gap->after ? DESCENT_LOST : DESCENT_EARLIER;
+		entry->choice.ancestry = gap->after ? ANCESTRY_LOST : ANCESTRY_EARLIER;
 }
 
 /* A copy that had gone back in time before it was replaced is older than the copies that it lacks.
  */
 static int64_t aged_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	const struct salvage *s = ranking->salvage;
+	const struct copy_search *s = ranking->search;
 	const struct offsite_mark *backup = NULL;
 	int64_t epoch = copy->age->epoch;
 
@@ -192,35 +192,35 @@ static int64_t aged_epoch(const struct ranking *ranking, const struct volume_cop
 		const struct volume_copy *other = ranking->entries[i].choice.copy;
 
 		if (other->capture && rewind_lacks_standby(s->record, copy, other))
-			epoch = MIN2(epoch, descent_epoch(other) - 1);
+			epoch = MIN2(epoch, ancestry_epoch(other) - 1);
 	}
 	return epoch;
 }
 
 static void place_copy(const struct ranking *ranking, struct entry *entry)
 {
-	const struct head_volume *record = ranking->salvage->record;
-	struct salvage_choice *choice = &entry->choice;
+	const struct head_volume *record = ranking->search->record;
+	struct ranked_copy *choice = &entry->choice;
 	const struct volume_copy *copy = choice->copy;
 
 	choice->current = is_current(ranking, copy);
 	if (choice->current) {
 		entry->epoch = entry->choice.shared = INT64_MAX;
 	} else if (copy->capture) {
-		entry->epoch = descent_epoch(copy);
+		entry->epoch = ancestry_epoch(copy);
 		choice->taken = xstrdup(copy->capture->taken);
 		apply_gaps(record, entry, entry->epoch);
 	} else if (copy->age) {
 		entry->epoch = aged_epoch(ranking, copy);
 		choice->taken = xstrdup(copy->age->time);
-		apply_gaps(record, entry, MIN2(descent_made_epoch(copy), entry->epoch));
+		apply_gaps(record, entry, MIN2(ancestry_made_epoch(copy), entry->epoch));
 		if (!entry->epoch)
-			choice->descent = DESCENT_EARLIER;
+			choice->ancestry = ANCESTRY_EARLIER;
 	} else {
 		entry->epoch = last_epoch(ranking, copy);
-		apply_gaps(record, entry, descent_made_epoch(copy));
+		apply_gaps(record, entry, ancestry_made_epoch(copy));
 		/* After a failover, the state was set when the machine returned. */
-		if (copy->state != COPY_LIVE && choice->descent == DESCENT_ANCESTOR)
+		if (copy->state != COPY_LIVE && choice->ancestry == ANCESTRY_ANCESTOR)
 			choice->taken = xstrdup(copy->since);
 	}
 }
@@ -233,7 +233,7 @@ static void add_backup(struct ranking *ranking)
 				.epoch = ranking->backup.epoch };
 
 	if (backup.epoch)
-		apply_gaps(ranking->salvage->record, &backup, backup.epoch);
+		apply_gaps(ranking->search->record, &backup, backup.epoch);
 	for (size_t i = 0; !ranking->backup.epoch && i < ranking->count; i++)
 		if (precedes_backup(ranking, ranking->entries[i].choice.taken))
 			backup.epoch = backup.choice.shared =
@@ -252,20 +252,20 @@ static void add_backup(struct ranking *ranking)
 static int compare_entries(const void *x, const void *y)
 {
 	const struct entry *a = x, *b = y;
-	const struct salvage_choice *p = &a->choice, *q = &b->choice;
+	const struct ranked_copy *p = &a->choice, *q = &b->choice;
 
 	if (p->shared != q->shared)
 		return p->shared > q->shared ? -1 : 1;
-	if (p->descent != q->descent)
-		return p->descent < q->descent ? -1 : 1;
+	if (p->ancestry != q->ancestry)
+		return p->ancestry < q->ancestry ? -1 : 1;
 	if (a->epoch != b->epoch)
 		return a->epoch > b->epoch ? -1 : 1;
 	if (a->follows_backup != b->follows_backup)
 		return a->follows_backup ? -1 : 1;
 	if (!p->copy || !q->copy)
 		return !q->copy - !p->copy;
-	if (salvage_is_leftover(p->copy) != salvage_is_leftover(q->copy))
-		return salvage_is_leftover(p->copy) ? 1 : -1;
+	if (copy_ranking_is_leftover(p->copy) != copy_ranking_is_leftover(q->copy))
+		return copy_ranking_is_leftover(p->copy) ? 1 : -1;
 	if (p->method != q->method)
 		return p->method < q->method ? -1 : 1;
 	if (p->copy->generation != q->copy->generation)
@@ -273,12 +273,12 @@ static int compare_entries(const void *x, const void *y)
 	return strcmp(p->machine->member->id, q->machine->member->id);
 }
 
-struct salvage_choice *salvage_rank(const struct salvage *s, size_t *ret_count)
+struct ranked_copy *copy_ranking_list(const struct copy_search *s, size_t *ret_count)
 {
-	struct ranking ranking = { .salvage = s };
+	struct ranking ranking = { .search = s };
 	const bool saved = !(s->record && s->record->mode == VOLUME_SHARED) &&
 			   offsite_copy_of(s->offsite, s->head->ns, s->volume, &ranking.backup);
-	struct salvage_choice *choices = NULL;
+	struct ranked_copy *choices = NULL;
 
 	for (size_t i = 0; i < s->n_machines; i++)
 		collect(&ranking, &s->machines[i]);
@@ -287,7 +287,7 @@ struct salvage_choice *salvage_rank(const struct salvage *s, size_t *ret_count)
 	if (saved)
 		add_backup(&ranking);
 	for (size_t i = 0; i < ranking.count; i++)
-		salvage_set_method(s, &ranking.entries[i].choice);
+		copy_ranking_set_method(s, &ranking.entries[i].choice);
 	if (ranking.count)
 		qsort(ranking.entries, ranking.count, sizeof(*ranking.entries), compare_entries);
 	choices = xcalloc(ranking.count + 1, sizeof(*choices));
@@ -298,7 +298,7 @@ struct salvage_choice *salvage_rank(const struct salvage *s, size_t *ret_count)
 	return choices;
 }
 
-void salvage_choices_free(struct salvage_choice *choices, size_t count)
+void ranked_copies_free(struct ranked_copy *choices, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		free(choices[i].taken);

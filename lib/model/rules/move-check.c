@@ -360,21 +360,21 @@ int move_check(struct move_survey *surveys, size_t count, struct failure *failur
 
 /* --- the data */
 
-static int check_descent(const struct move_survey *survey, const struct head *head,
-			 struct failure *failure)
+static int check_ancestry(const struct move_survey *survey, const struct head *head,
+			  struct failure *failure)
 {
 	const struct head_volume *record = head ? head_volume(head, survey->volume, NULL) : NULL;
 	const struct volume_copy *copy = move_source(survey);
 	_cleanup_free_ char *hint = NULL;
 
 	if (survey->role != ROLE_RESTORE || !is_standby(copy) || survey->fill->chosen ||
-	    descent_is_standby(record, copy))
+	    ancestry_is_standby(record, copy))
 		return 0;
-	hint = descent_snapshot_step(copy, survey->from);
+	hint = ancestry_snapshot_step(copy, survey->from);
 	return failure_set(failure, FAILURE_REFUSED, hint,
 			   "cannot use the standby of volume %s/%s on machine %s: it %s",
 			   survey->ns, survey->volume, survey->from,
-			   descent_text(descent_of(record, copy)));
+			   ancestry_text(ancestry_of(record, copy)));
 }
 
 static int check_quota(const struct move_survey *survey, const struct manifest *manifest,
@@ -399,5 +399,5 @@ static int check_quota(const struct move_survey *survey, const struct manifest *
 int move_check_data(const struct move_survey *survey, const struct head *head,
 		    const struct manifest *manifest, struct failure *failure)
 {
-	return check_descent(survey, head, failure) ?: check_quota(survey, manifest, failure);
+	return check_ancestry(survey, head, failure) ?: check_quota(survey, manifest, failure);
 }

@@ -11,7 +11,7 @@ bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 	struct offsite_copy copy;
 
 	return offsite_copy_of(state, ns, record->name, &copy) && copy.epoch &&
-	       descent_of_epoch(record, copy.epoch) == DESCENT_EARLIER;
+	       ancestry_of_epoch(record, copy.epoch) == ANCESTRY_EARLIER;
 }
 
 char **offsite_host_paths(const struct manifest *manifest)

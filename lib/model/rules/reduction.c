@@ -8,8 +8,8 @@
 
 #define SERVICES_PATH "services."
 
-const struct service *concession_subject(const struct manifest *manifest,
-					 const struct plan_refusal *refusal, const char **ret_key)
+const struct service *reduction_subject(const struct manifest *manifest,
+					const struct plan_refusal *refusal, const char **ret_key)
 {
 	_cleanup_free_ char *name = NULL;
 	const char *rest = NULL;
@@ -22,7 +22,7 @@ const struct service *concession_subject(const struct manifest *manifest,
 	return manifest_service(manifest, name);
 }
 
-static bool drop_replicas(struct concession *concession, const struct service *service,
+static bool drop_replicas(struct reduction *reduction, const struct service *service,
 			  const struct plan *plan)
 {
 	int64_t placed = 0;
@@ -30,45 +30,45 @@ static bool drop_replicas(struct concession *concession, const struct service *s
 	for (size_t i = 0; i < plan->n_slots; i++)
 		placed += plan->slots[i].action != SLOT_REMOVE &&
 			  streq(plan->slots[i].service, service->name);
-	if (!placed || placed >= (concession->replicas ?: service->replicas))
+	if (!placed || placed >= (reduction->replicas ?: service->replicas))
 		return false;
-	concession->replicas = placed;
+	reduction->replicas = placed;
 	return true;
 }
 
 /* Tries each reservation alone before both. */
-static bool drop_reservations(struct concession *concession, const struct service *service,
+static bool drop_reservations(struct reduction *reduction, const struct service *service,
 			      unsigned needed)
 {
 	const unsigned all = (service->resources.cpus > 0 ? RESERVES_CPUS : 0u) |
 			     (service->resources.memory ? RESERVES_MEMORY : 0u);
 
-	for (unsigned next = concession->dropped + 1; next <= all; next++)
+	for (unsigned next = reduction->dropped + 1; next <= all; next++)
 		if ((next & all) == next && (next & needed) == needed) {
-			concession->dropped = next;
+			reduction->dropped = next;
 			return true;
 		}
 	return false;
 }
 
-bool concession_widen(struct concession *concession, const struct service *service, const char *key,
-		      const struct plan *plan)
+bool reduction_widen(struct reduction *reduction, const struct service *service, const char *key,
+		     const struct plan *plan)
 {
 	if (streq(key, ".publish"))
-		return drop_replicas(concession, service, plan);
+		return drop_replicas(reduction, service, plan);
 	if (streq(key, ".resources.cpus"))
-		return drop_reservations(concession, service, RESERVES_CPUS);
+		return drop_reservations(reduction, service, RESERVES_CPUS);
 	if (streq(key, ".resources.memory"))
-		return drop_reservations(concession, service, RESERVES_MEMORY);
+		return drop_reservations(reduction, service, RESERVES_MEMORY);
 	/* The refusal of an unchanged slot that would stay on a lost machine names no key. */
-	return !*key && drop_reservations(concession, service, 0);
+	return !*key && drop_reservations(reduction, service, 0);
 }
 
-void concession_apply(const struct concession *concession, struct service *service, char ***notes)
+void reduction_apply(const struct reduction *reduction, struct service *service, char ***notes)
 {
 	struct resources *resources = &service->resources;
 
-	if (concession->dropped & RESERVES_MEMORY) {
+	if (reduction->dropped & RESERVES_MEMORY) {
 		_cleanup_free_ char *size = size_human(resources->memory);
 
 		strv_push(notes, xasprintf("service %s no longer reserves %s of memory, and keeps "
@@ -77,18 +77,18 @@ void concession_apply(const struct concession *concession, struct service *servi
 		resources->memory_limit = MAX2(resources->memory_limit, resources->memory);
 		resources->memory = 0;
 	}
-	if (concession->dropped & RESERVES_CPUS) {
+	if (reduction->dropped & RESERVES_CPUS) {
 		strv_push(notes, xasprintf("service %s no longer reserves %g CPUs, and keeps its "
 					   "limit: the machines have too few",
 					   service->name, resources->cpus));
 		resources->cpu_limit = MAX2(resources->cpu_limit, resources->cpus);
 		resources->cpus = 0;
 	}
-	if (concession->replicas) {
+	if (reduction->replicas) {
 		strv_push(notes, xasprintf("service %s gets %lld of its %lld replicas: each needs "
 					   "the ports of a machine",
-					   service->name, (long long)concession->replicas,
+					   service->name, (long long)reduction->replicas,
 					   (long long)service->replicas));
-		service->replicas = concession->replicas;
+		service->replicas = reduction->replicas;
 	}
 }

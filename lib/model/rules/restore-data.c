@@ -5,13 +5,14 @@
 #include "lib/base/str.h"
 #include "lib/model/rules/ancestry.h"
 
-const struct head_volume *refit_record(const struct refit_input *input, const char *volume)
+const struct head_volume *restore_data_record(const struct restore_placement_input *input,
+					      const char *volume)
 {
 	return input->head ? head_volume(input->head, volume, NULL) : NULL;
 }
 
-const struct salvage_machine *refit_holder(const struct refit_input *input,
-					   const struct head_volume *record)
+const struct copy_holder *restore_data_holder(const struct restore_placement_input *input,
+					      const struct head_volume *record)
 {
 	for (size_t i = 0; record && i < input->n_machines; i++)
 		if (input->machines[i].listed &&
@@ -20,18 +21,19 @@ const struct salvage_machine *refit_holder(const struct refit_input *input,
 	return NULL;
 }
 
-bool refit_is_lost(const struct refit_input *input, const struct head_volume *record)
+bool restore_data_is_lost(const struct restore_placement_input *input,
+			  const struct head_volume *record)
 {
-	const struct salvage_machine *holder = refit_holder(input, record);
+	const struct copy_holder *holder = restore_data_holder(input, record);
 
 	return !holder ||
 	       !volume_copy_is_complete(volume_listed_find(holder->listed, input->head->ns,
 							   record->name, record->generation));
 }
 
-const struct volume_copy *refit_snapshot(const struct refit_input *input,
-					 const struct refit_data *source,
-					 const struct salvage_machine *machine)
+const struct volume_copy *restore_data_snapshot(const struct restore_placement_input *input,
+						const struct restore_data *source,
+						const struct copy_holder *machine)
 {
 	const struct volume_copy *found = NULL;
 
@@ -45,20 +47,20 @@ const struct volume_copy *refit_snapshot(const struct refit_input *input,
 			continue;
 		if (source->standby && copy != source->standby)
 			continue;
-		if (!found || descent_is_newer(copy, found))
+		if (!found || ancestry_is_newer(copy, found))
 			found = copy;
 	}
 	return found;
 }
 
-static void find_standby(const struct salvage_machine *machine, const char *ns,
-			 const struct head_volume *record, struct refit_data *source)
+static void find_standby(const struct copy_holder *machine, const char *ns,
+			 const struct head_volume *record, struct restore_data *source)
 {
 	for (size_t i = 0; machine->listed && i < machine->listed->n_copies; i++) {
 		const struct volume_copy *copy = &machine->listed->copies[i];
 
-		if (!streq(copy->ns, ns) || !descent_is_standby(record, copy) ||
-		    (source->standby && !descent_is_newer(copy, source->standby)))
+		if (!streq(copy->ns, ns) || !ancestry_is_standby(record, copy) ||
+		    (source->standby && !ancestry_is_newer(copy, source->standby)))
 			continue;
 		source->standby = copy;
 		source->data.preferred = machine->member->id;
@@ -66,8 +68,8 @@ static void find_standby(const struct salvage_machine *machine, const char *ns,
 	}
 }
 
-static int refuse_without_copy(const struct refit_input *input, const struct head_volume *record,
-			       struct failure *failure)
+static int refuse_without_copy(const struct restore_placement_input *input,
+			       const struct head_volume *record, struct failure *failure)
 {
 	const char *ns = input->manifest->ns;
 	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
@@ -88,7 +90,8 @@ static int refuse_without_copy(const struct refit_input *input, const struct hea
 		ns, record->name);
 }
 
-static int find_chosen(const struct refit_input *input, const char *volume, struct refit_data *ret)
+static int find_chosen(const struct restore_placement_input *input, const char *volume,
+		       struct restore_data *ret)
 {
 	for (size_t i = 0; i < input->n_chosen; i++)
 		if (streq(input->chosen[i].data.volume, volume)) {
@@ -98,36 +101,38 @@ static int find_chosen(const struct refit_input *input, const char *volume, stru
 	return 0;
 }
 
-int refit_choose_data(const struct refit_input *input, const char *volume, struct refit_data *ret,
-		      struct failure *failure)
+int restore_data_choose(const struct restore_placement_input *input, const char *volume,
+			struct restore_data *ret, struct failure *failure)
 {
-	const struct head_volume *record = refit_record(input, volume);
-	const bool lost = record && !record->uncommitted && refit_is_lost(input, record);
+	const struct head_volume *record = restore_data_record(input, volume);
+	const bool lost = record && !record->uncommitted && restore_data_is_lost(input, record);
 	const bool wanted =
 		!input->volume || streq(input->volume, volume) || (lost && !record->unsaved);
-	struct refit_data source = { .kind = REFIT_STANDBY,
-				     { .volume = volume, .snapshot = STANDBY_NAME } };
+	struct restore_data source = { .kind = RESTORE_DATA_STANDBY,
+				       { .volume = volume, .snapshot = STANDBY_NAME } };
 
 	if (input->chosen)
 		return find_chosen(input, volume, ret);
 	for (size_t i = 0; wanted && i < input->n_backups; i++)
 		if (streq(input->backups[i].volume, volume))
-			source = (struct refit_data){ .kind = REFIT_BACKUP, input->backups[i] };
-	if (source.kind != REFIT_BACKUP && !lost && streq(input->volume, volume))
+			source = (struct restore_data){ .kind = RESTORE_DATA_BACKUP,
+							input->backups[i] };
+	if (source.kind != RESTORE_DATA_BACKUP && !lost && streq(input->volume, volume))
 		return failure_set(failure, FAILURE_NOT_FOUND, "run `ployzctl offsite ls`",
 				   "cannot restore volume %s/%s: %s", input->manifest->ns, volume,
 				   record && record->unsaved
 					   ? "it has `backup: false`, and keeps its data"
 					   : "no backup has it");
-	if (source.kind != REFIT_BACKUP && !lost)
+	if (source.kind != RESTORE_DATA_BACKUP && !lost)
 		return 0;
-	for (size_t i = 0; source.kind == REFIT_STANDBY && i < input->n_machines; i++)
+	for (size_t i = 0; source.kind == RESTORE_DATA_STANDBY && i < input->n_machines; i++)
 		find_standby(&input->machines[i], input->manifest->ns, record, &source);
-	if (source.kind == REFIT_STANDBY && !source.standby) {
+	if (source.kind == RESTORE_DATA_STANDBY && !source.standby) {
 		if (!record->unsaved)
 			return refuse_without_copy(input, record, failure);
-		source = (struct refit_data){ .kind = REFIT_EMPTY,
-					      { .volume = volume, .snapshot = RESTORATION_EMPTY } };
+		source = (struct restore_data){ .kind = RESTORE_DATA_EMPTY,
+						{ .volume = volume,
+						  .snapshot = RESTORATION_EMPTY } };
 	}
 	if (!source.data.snapshot)
 		source.data.snapshot = RESTORATION_LABEL "backup";

@@ -15,48 +15,48 @@
 
 enum stage {
 	STAGE_STRICT,	/* each machine is tried with the services as they are */
-	STAGE_RELAXED,	/* each is tried with concessions */
+	STAGE_RELAXED,	/* each is tried with reductions */
 	STAGE_EXHAUSTED /* the best one gives the reason for the refusal */
 };
 /* Volumes that services join need one machine. */
 struct group {
 	char **volumes;
-	struct refit_data *sources; /* of those that are restored */
+	struct restore_data *sources; /* of those that are restored */
 	size_t n_sources;
 	enum stage stage;
 	size_t choice, n_candidates;
 };
 struct fitting {
-	const struct refit_input *input;
-	struct refit *result;
+	const struct restore_placement_input *input;
+	struct restore_placement *result;
 	struct group *groups;
 	size_t n_groups;
-	struct concession *concessions; /* one for each service */
+	struct reduction *reductions; /* one for each service */
 };
 
-bool refit_starts_empty(const struct plan_volume *volume)
+bool restore_placement_starts_empty(const struct plan_volume *volume)
 {
 	return volume->fill && volume->fill->temporary &&
 	       streq(volume->fill->snapshot, RESTORATION_EMPTY);
 }
 
-bool refit_is_usable(const struct salvage_machine *machine)
+bool restore_placement_is_usable(const struct copy_holder *machine)
 {
 	return machine->listed && machine->member->life_cycle == MACHINE_ACTIVE;
 }
 
-char **refit_group(const struct manifest *manifest, const char *volume)
+char **restore_placement_group(const struct manifest *manifest, const char *volume)
 {
 	char **group = NULL;
 
 	for (size_t i = 0; !group && i < manifest->n_services; i++)
 		if (service_mounts(&manifest->services[i], volume))
-			group = salvage_group(manifest, &manifest->services[i]);
+			group = copy_ranking_group(manifest, &manifest->services[i]);
 	strv_push_unique(&group, xstrdup(volume));
 	return group;
 }
 
-static bool is_whole(const struct refit_input *input)
+static bool is_whole(const struct restore_placement_input *input)
 {
 	return !input->volume && !input->chosen;
 }
@@ -80,11 +80,11 @@ static int add_group(struct fitting *fitting, const char *volume, struct failure
 		if (strv_contains(fitting->groups[i].volumes, volume))
 			return 0;
 	group = array_add(fitting->groups, fitting->n_groups);
-	group->volumes = refit_group(fitting->input->manifest, volume);
+	group->volumes = restore_placement_group(fitting->input->manifest, volume);
 	for (char **name = group->volumes; r >= 0 && *name; name++) {
-		struct refit_data source;
+		struct restore_data source;
 
-		r = refit_choose_data(fitting->input, *name, &source, failure);
+		r = restore_data_choose(fitting->input, *name, &source, failure);
 		if (r > 0)
 			*array_add(group->sources, group->n_sources) = source;
 	}
@@ -111,7 +111,7 @@ static int largest_first(const void *a, const void *b)
 
 static int find_groups(struct fitting *fitting, struct failure *failure)
 {
-	const struct refit_input *input = fitting->input;
+	const struct restore_placement_input *input = fitting->input;
 	int r = 0;
 
 	if (input->volume)
@@ -122,10 +122,10 @@ static int find_groups(struct fitting *fitting, struct failure *failure)
 		r = add_group(fitting, input->backups[i].volume, failure);
 	for (size_t i = 0; r == 0 && is_whole(input) && i < input->manifest->n_volumes; i++) {
 		const struct volume *volume = &input->manifest->volumes[i];
-		const struct head_volume *record = refit_record(input, volume->name);
+		const struct head_volume *record = restore_data_record(input, volume->name);
 
 		if (record && record->unsaved && !record->uncommitted &&
-		    volume->mode != VOLUME_SHARED && refit_is_lost(input, record))
+		    volume->mode != VOLUME_SHARED && restore_data_is_lost(input, record))
 			r = add_group(fitting, volume->name, failure);
 	}
 	if (fitting->n_groups)
@@ -137,17 +137,17 @@ static int find_groups(struct fitting *fitting, struct failure *failure)
 
 /* The fields after `need` are the criteria, in their order. */
 struct candidate {
-	const struct salvage_machine *machine;
-	struct refit_space need;
+	const struct copy_holder *machine;
+	struct restore_placement_space need;
 	int admission; /* 2: the placements admit it; 1: all their keys but `machines` do */
 	bool fits, keeps_driver, has_data, preferred;
 	int64_t room;
 };
 
-static bool wants_pool(const struct refit_input *input, const char *name)
+static bool wants_pool(const struct restore_placement_input *input, const char *name)
 {
 	const struct volume *volume = manifest_volume(input->manifest, name);
-	const struct head_volume *record = refit_record(input, name);
+	const struct head_volume *record = restore_data_record(input, name);
 
 	if (volume && volume->driver != VOLUME_AUTO)
 		return volume->driver == VOLUME_BTRFS;
@@ -163,10 +163,10 @@ static int admission_of(const struct manifest *manifest, const struct group *gro
 		struct placement placement = manifest->services[i].placement;
 
 		if (!mounts_group(&manifest->services[i], group) ||
-		    salvage_admits(&placement, member))
+		    copy_ranking_admits(&placement, member))
 			continue;
 		placement.machines = NULL;
-		if (!salvage_admits(&placement, member))
+		if (!copy_ranking_admits(&placement, member))
 			return 0;
 		admission = 1;
 	}
@@ -174,14 +174,15 @@ static int admission_of(const struct manifest *manifest, const struct group *gro
 }
 
 /* A machine that promotes a snapshot to the volume needs one copy, if both have the same driver. */
-static struct refit_space need_on(const struct refit_input *input, const struct group *group,
-				  const struct salvage_machine *machine, bool with_pool)
+static struct restore_placement_space need_on(const struct restore_placement_input *input,
+					      const struct group *group,
+					      const struct copy_holder *machine, bool with_pool)
 {
-	struct refit_space need = { 0, 0 };
+	struct restore_placement_space need = { 0, 0 };
 
 	for (size_t i = 0; i < group->n_sources; i++) {
-		const struct refit_data *source = &group->sources[i];
-		const struct volume_copy *copy = refit_snapshot(input, source, machine);
+		const struct restore_data *source = &group->sources[i];
+		const struct volume_copy *copy = restore_data_snapshot(input, source, machine);
 		const bool pooled = with_pool && wants_pool(input, source->data.volume);
 		const bool promotes = machine->listed->promotes;
 		const int64_t bytes = source->data.bytes;
@@ -201,24 +202,25 @@ static bool has_room(int64_t room, int64_t need)
 }
 
 static struct candidate candidate_of(const struct fitting *fitting, const struct group *group,
-				     const struct salvage_machine *machine)
+				     const struct copy_holder *machine)
 {
-	const struct refit_input *input = fitting->input;
+	const struct restore_placement_input *input = fitting->input;
 	const struct volume_listed *listed = machine->listed;
 	struct candidate c = { .machine = machine,
 			       .admission = admission_of(input->manifest, group, machine->member),
 			       .room = listed->free_bytes < 0 ? INT64_MAX : listed->free_bytes };
-	const struct refit_space *taken = &fitting->result->taken[machine - input->machines];
+	const struct restore_placement_space *taken =
+		&fitting->result->taken[machine - input->machines];
 
 	c.room -= taken->bytes;
 	c.need = need_on(input, group, machine, true);
 	c.keeps_driver = has_room(listed->pool_bytes - taken->pool_bytes, c.need.pool_bytes);
 	for (size_t i = 0; i < group->n_sources; i++) {
-		const struct refit_data *source = &group->sources[i];
+		const struct restore_data *source = &group->sources[i];
 
 		c.keeps_driver &=
 			listed->pool_bytes >= 0 || !wants_pool(input, source->data.volume);
-		c.has_data |= refit_snapshot(input, source, machine) != NULL;
+		c.has_data |= restore_data_snapshot(input, source, machine) != NULL;
 		c.preferred |= streq(source->data.preferred, machine->member->id);
 	}
 	if (!c.keeps_driver)
@@ -272,23 +274,23 @@ static int refuse_machine(const char *ns, const char *volume, const struct candi
 }
 
 /* A group stays on its machine while that answers. */
-static const struct salvage_machine *home_of(const struct refit_input *input,
-					     const struct group *group)
+static const struct copy_holder *home_of(const struct restore_placement_input *input,
+					 const struct group *group)
 {
-	const struct salvage_machine *home = NULL;
+	const struct copy_holder *home = NULL;
 
 	for (char **volume = group->volumes; !home && *volume; volume++)
-		home = refit_holder(input, refit_record(input, *volume));
+		home = restore_data_holder(input, restore_data_record(input, *volume));
 	return home;
 }
 
-static void add_fill(const struct fitting *fitting, const struct refit_data *source,
+static void add_fill(const struct fitting *fitting, const struct restore_data *source,
 		     const struct candidate *chosen)
 {
-	const struct salvage_machine *machine = chosen->machine;
+	const struct copy_holder *machine = chosen->machine;
 	const bool standby = source->standby;
 	const struct volume_copy *copy =
-		source->standby ?: refit_snapshot(fitting->input, source, machine);
+		source->standby ?: restore_data_snapshot(fitting->input, source, machine);
 	int driver = VOLUME_DIR;
 
 	if (copy)
@@ -296,7 +298,8 @@ static void add_fill(const struct fitting *fitting, const struct refit_data *sou
 	else if (chosen->keeps_driver && machine->listed->promotes &&
 		 wants_pool(fitting->input, source->data.volume))
 		driver = VOLUME_BTRFS;
-	*array_add(fitting->result->fills, fitting->result->n_fills) = (struct refit_fill){
+	*array_add(fitting->result->fills,
+		   fitting->result->n_fills) = (struct restore_placement_fill){
 		.fill = { .volume = xstrdup(source->data.volume),
 			  .machine = xstrdup(machine->member->id),
 			  .from = xstrdup(standby ? source->data.preferred : machine->member->id),
@@ -311,13 +314,14 @@ static void add_fill(const struct fitting *fitting, const struct refit_data *sou
 	};
 }
 
-static void follow_group(struct refit *result, const struct group *group,
+static void follow_group(struct restore_placement *result, const struct group *group,
 			 const struct member *member)
 {
 	for (size_t i = 0; i < result->manifest->n_services; i++) {
 		struct service *service = &result->manifest->services[i];
 
-		if (!mounts_group(service, group) || salvage_admits(&service->placement, member))
+		if (!mounts_group(service, group) ||
+		    copy_ranking_admits(&service->placement, member))
 			continue;
 		codec_clear(&placement_schema, &service->placement);
 		codec_init(&placement_schema, &service->placement);
@@ -329,8 +333,8 @@ static void follow_group(struct refit *result, const struct group *group,
 }
 
 /* Only the manifest can change the driver that a record has. */
-static void drop_driver(struct refit *result, const char *name,
-			const struct salvage_machine *machine)
+static void drop_driver(struct restore_placement *result, const char *name,
+			const struct copy_holder *machine)
 {
 	struct volume *volume = (struct volume *)manifest_volume(result->manifest, name);
 
@@ -356,7 +360,7 @@ static void note_in_place(const struct fitting *fitting, const struct group *gro
 	int64_t room = chosen->room - chosen->need.bytes;
 
 	for (size_t i = 0; chosen->machine->listed->promotes && i < group->n_sources; i++) {
-		const struct refit_data *source = &group->sources[i];
+		const struct restore_data *source = &group->sources[i];
 		const int64_t bytes = source->data.bytes;
 
 		if (source->standby || source->data.imported ||
@@ -375,15 +379,16 @@ static void note_in_place(const struct fitting *fitting, const struct group *gro
 
 static int place_group(const struct fitting *fitting, struct group *group, struct failure *failure)
 {
-	const struct refit_input *input = fitting->input;
-	const struct salvage_machine *home = home_of(input, group);
+	const struct restore_placement_input *input = fitting->input;
+	const struct copy_holder *home = home_of(input, group);
 	const char *ns = input->manifest->ns, *volume = input->volume ?: group->volumes[0];
 	_cleanup_free_ struct candidate *all = NULL;
 	const struct candidate *chosen = NULL;
 	size_t count = 0;
 
 	for (size_t i = 0; i < input->n_machines; i++)
-		if (home ? home == &input->machines[i] : refit_is_usable(&input->machines[i]))
+		if (home ? home == &input->machines[i]
+			 : restore_placement_is_usable(&input->machines[i]))
 			*array_add(all, count) = candidate_of(fitting, group, &input->machines[i]);
 	if (!all)
 		return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
@@ -432,7 +437,7 @@ static void try_next_machine(const struct fitting *fitting, struct group *group)
 	}
 	for (size_t i = 0; i < manifest->n_services; i++)
 		if (mounts_group(&manifest->services[i], group))
-			fitting->concessions[i] = (struct concession){ 0 };
+			fitting->reductions[i] = (struct reduction){ 0 };
 }
 
 /* Returns false if no other attempt could remove the refusal. */
@@ -440,7 +445,7 @@ static bool avoid(const struct fitting *fitting, const struct plan_refusal *refu
 {
 	const struct manifest *manifest = fitting->input->manifest;
 	const char *key = NULL;
-	const struct service *service = concession_subject(manifest, refusal, &key);
+	const struct service *service = reduction_subject(manifest, refusal, &key);
 	struct group *group = service ? group_of(fitting, service) : NULL;
 
 	if (!service || (!group && !is_whole(fitting->input)))
@@ -448,8 +453,8 @@ static bool avoid(const struct fitting *fitting, const struct plan_refusal *refu
 	if (group && group->n_candidates == 1)
 		group->stage = STAGE_EXHAUSTED;
 	if ((!group || group->stage != STAGE_STRICT) &&
-	    concession_widen(&fitting->concessions[service - manifest->services], service, key,
-			     fitting->result->plan))
+	    reduction_widen(&fitting->reductions[service - manifest->services], service, key,
+			    fitting->result->plan))
 		return true;
 	if (!group || group->stage == STAGE_EXHAUSTED)
 		return false;
@@ -460,15 +465,15 @@ static bool avoid(const struct fitting *fitting, const struct plan_refusal *refu
 /* A volume that neither the manifest nor the head has is imported, and concerns no deploy. */
 static int make_plan(const struct fitting *fitting, struct failure *failure)
 {
-	const struct refit_input *input = fitting->input;
-	struct refit *result = fitting->result;
+	const struct restore_placement_input *input = fitting->input;
+	struct restore_placement *result = fitting->result;
 	_cleanup_free_ struct fill *fills = NULL;
 	size_t count = 0;
 
 	for (size_t i = 0; i < result->n_fills; i++) {
 		const struct fill *fill = &result->fills[i].fill;
 
-		if (refit_record(input, fill->volume) ||
+		if (restore_data_record(input, fill->volume) ||
 		    manifest_volume(result->manifest, fill->volume))
 			*array_add(fills, count) = *fill;
 	}
@@ -477,11 +482,11 @@ static int make_plan(const struct fitting *fitting, struct failure *failure)
 
 static int attempt(const struct fitting *fitting, struct failure *failure)
 {
-	const struct refit_input *input = fitting->input;
-	struct refit *result = fitting->result;
+	const struct restore_placement_input *input = fitting->input;
+	struct restore_placement *result = fitting->result;
 	int r = 0;
 
-	refit_clear(result);
+	restore_placement_clear(result);
 	result->manifest = codec_copy(&manifest_schema, input->manifest);
 	result->taken = xcalloc(input->n_machines + 1, sizeof(*result->taken));
 	for (size_t i = 0; input->taken && i < input->n_machines; i++)
@@ -489,8 +494,8 @@ static int attempt(const struct fitting *fitting, struct failure *failure)
 	for (size_t i = 0; r == 0 && i < fitting->n_groups; i++)
 		r = place_group(fitting, &fitting->groups[i], failure);
 	for (size_t i = 0; i < input->manifest->n_services; i++)
-		concession_apply(&fitting->concessions[i], &result->manifest->services[i],
-				 &result->notes);
+		reduction_apply(&fitting->reductions[i], &result->manifest->services[i],
+				&result->notes);
 	return r < 0 || !input->plan ? r : make_plan(fitting, failure);
 }
 
@@ -501,20 +506,21 @@ static void fitting_clear(struct fitting *fitting)
 		free(fitting->groups[i].sources);
 	}
 	free(fitting->groups);
-	free(fitting->concessions);
+	free(fitting->reductions);
 }
 
-int refit_volumes(const struct refit_input *input, struct refit *ret, struct failure *failure)
+int restore_placement_choose(const struct restore_placement_input *input,
+			     struct restore_placement *ret, struct failure *failure)
 {
 	_cleanup_(fitting_clear) struct fitting fitting = {
 		.input = input,
 		.result = ret,
-		.concessions = xcalloc(input->manifest->n_services + 1, sizeof(struct concession)),
+		.reductions = xcalloc(input->manifest->n_services + 1, sizeof(struct reduction)),
 	};
 	int r = find_groups(&fitting, failure);
 	bool repeats = true;
 
-	*ret = (struct refit){ 0 };
+	*ret = (struct restore_placement){ 0 };
 	if (r < 0)
 		return r;
 	while (repeats) {
@@ -531,14 +537,14 @@ int refit_volumes(const struct refit_input *input, struct refit *ret, struct fai
 			   ret->plan->refusals[0].message);
 }
 
-void refit_clear(struct refit *refit)
+void restore_placement_clear(struct restore_placement *placement)
 {
-	for (size_t i = 0; i < refit->n_fills; i++)
-		codec_clear(&fill_schema, &refit->fills[i].fill);
-	free(refit->fills);
-	free(refit->taken);
-	manifest_free(refit->manifest);
-	strv_free(refit->notes);
-	plan_free(refit->plan);
-	*refit = (struct refit){ 0 };
+	for (size_t i = 0; i < placement->n_fills; i++)
+		codec_clear(&fill_schema, &placement->fills[i].fill);
+	free(placement->fills);
+	free(placement->taken);
+	manifest_free(placement->manifest);
+	strv_free(placement->notes);
+	plan_free(placement->plan);
+	*placement = (struct restore_placement){ 0 };
 }

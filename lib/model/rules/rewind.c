@@ -6,7 +6,7 @@
 
 static int64_t since_of(const struct volume_copy *live)
 {
-	return live->marks ? live->marks->since : descent_made_epoch(live);
+	return live->marks ? live->marks->since : ancestry_made_epoch(live);
 }
 
 static struct capture_mark *mark_of(const struct capture_marks *marks, const char *site)
@@ -51,8 +51,8 @@ struct capture_marks *rewind_mark(const struct volume_copy *live, const char *si
 bool rewind_lacks_standby(const struct head_volume *record, const struct volume_copy *live,
 			  const struct volume_copy *copy)
 {
-	return streq(copy->ns, live->ns) && descent_is_standby(record, copy) &&
-	       lacks(live, copy->capture->mark, descent_epoch(copy));
+	return streq(copy->ns, live->ns) && ancestry_is_standby(record, copy) &&
+	       lacks(live, copy->capture->mark, ancestry_epoch(copy));
 }
 
 static const struct offsite_mark *marked_backup(const struct volume_copy *live,
@@ -78,7 +78,7 @@ const struct offsite_mark *rewind_lacked_backup(const struct head_volume *record
 	const struct offsite_mark *backup = marked_backup(live, state);
 
 	if (!backup || rewind_accepted_backup(live, state) ||
-	    descent_of_epoch(record, backup->epoch) != DESCENT_ANCESTOR)
+	    ancestry_of_epoch(record, backup->epoch) != ANCESTRY_ANCESTOR)
 		return NULL;
 	return lacks(live, REWIND_OFFSITE, backup->epoch) ? backup : NULL;
 }
@@ -87,7 +87,7 @@ void rewind_add(struct rewind *found, const struct head_volume *record,
 		const struct volume_copy *live, const char *machine, const struct volume_copy *copy)
 {
 	if (!rewind_lacks_standby(record, live, copy) ||
-	    (found->standby && !descent_is_newer(copy, found->standby)))
+	    (found->standby && !ancestry_is_newer(copy, found->standby)))
 		return;
 	found->standby = copy;
 	found->machine = machine;
@@ -99,7 +99,7 @@ int rewind_check(const struct rewind *found, const char *ns, const struct head_v
 	const struct volume_copy *standby = found->standby;
 	_cleanup_free_ char *copy = NULL, *restore = NULL, *hint = NULL;
 
-	if (found->backup && (!standby || found->backup->epoch > descent_epoch(standby))) {
+	if (found->backup && (!standby || found->backup->epoch > ancestry_epoch(standby))) {
 		_cleanup_free_ char *time = offsite_time(found->backup->at_s);
 
 		copy = xasprintf("off-site backup of %s", time);

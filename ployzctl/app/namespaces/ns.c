@@ -50,7 +50,7 @@ static void print_list(const struct ns_view *view)
 		_cleanup_free_ char *services = xasprintf("%zu", head->n_services);
 		_cleanup_free_ char *slots = xasprintf("%zu", slot_count(head)),
 				    *age = age_of(head->at, time_now_usec());
-		const struct tally tally = shortfall_namespace(&view->census, head, NULL);
+		const struct tally tally = readiness_namespace(&view->workload, head, NULL);
 		_cleanup_free_ char *ready = xasprintf("%zu/%zu", tally.ready, tally.wanted);
 
 		if (ns_view_has(view, head))
@@ -60,7 +60,7 @@ static void print_list(const struct ns_view *view)
 				  head->lineage ? head->lineage->source : NULL);
 	}
 	table_print(&table);
-	census_report(&view->census);
+	workload_report(&view->workload);
 	for (size_t i = 0; i < snapshot->n_heads; i++)
 		if (!snapshot->heads[i].head->n_services && !snapshot->heads[i].head->open)
 			ns_note_volumes(snapshot->heads[i].head);
@@ -85,9 +85,9 @@ int verb_ns_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 /* --- show */
 
 /* The head contains only image digests; the image names come from the release. */
-static void show_slots(const struct census *census, const struct head *head)
+static void show_slots(const struct workload *workload, const struct head *head)
 {
-	const struct release *release = map_get(&census->releases, head->ns);
+	const struct release *release = map_get(&workload->releases, head->ns);
 	static const char *const heading[] = { "SERVICE", "SLOT",  "MACHINE",  "STATE",
 					       "ADDRESS", "IMAGE", "INSTANCE", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
@@ -102,7 +102,7 @@ static void show_slots(const struct census *census, const struct head *head)
 		for (size_t j = 0; j < service->n_slots; j++) {
 			const struct slot *slot = &service->slots[j];
 			const struct slot_state state =
-				shortfall_state(census, slot->machine, slot->instance);
+				workload_state(workload, slot->machine, slot->instance);
 			const struct instance *fact = state.last;
 			_cleanup_free_ char *number = xasprintf("%lld", (long long)slot->slot);
 
@@ -183,8 +183,8 @@ int verb_ns_show(struct ployzctl *ctl, const struct command *command)
 		return print_json(ctl, ns_view_json(&view), view.snapshot->mirror);
 	at = snapshot_head(view.snapshot, command->words[0]);
 	show_head(at->head, at->sequence);
-	show_slots(&view.census, at->head);
-	census_report(&view.census);
+	show_slots(&view.workload, at->head);
+	workload_report(&view.workload);
 	return EXIT_DONE;
 }
 

@@ -226,7 +226,7 @@ static struct watch_replicas replicas_before(const struct watch_sample *before, 
 	for (size_t i = 0; service && i < service->n_slots; i++) {
 		const struct slot *slot = &service->slots[i];
 		const struct slot_state state =
-			shortfall_state(before->census, slot->machine, slot->instance);
+			workload_state(before->workload, slot->machine, slot->instance);
 
 		counts.replicas++;
 		if (state.unknown)
@@ -247,7 +247,7 @@ static void count_replica(struct watch_judge *judge, const struct watch_sample *
 			  const struct slot *slot, struct watch_service *service)
 {
 	const struct slot_state state =
-		shortfall_state(sample->census, slot->machine, slot->instance);
+		workload_state(sample->workload, slot->machine, slot->instance);
 	const struct instance *instance = state.unknown ? NULL : state.last;
 	const char *reason = state.reason ? state.reason : state.label;
 	struct seen *seen = map_get(&judge->instances, slot->instance);
@@ -347,10 +347,12 @@ static const char *newly_silent(const struct watch_judge *judge, const struct wa
 		for (size_t j = 0; j < sample->head->services[i].n_slots; j++) {
 			const struct slot *slot = &sample->head->services[i].slots[j];
 
-			if (!shortfall_state(sample->census, slot->machine, slot->instance).unknown)
+			if (!workload_state(sample->workload, slot->machine, slot->instance)
+				     .unknown)
 				continue;
 			if (!before->head || !head_instance(before->head, slot->instance, NULL) ||
-			    !shortfall_state(before->census, slot->machine, slot->instance).unknown)
+			    !workload_state(before->workload, slot->machine, slot->instance)
+				     .unknown)
 				return slot->machine;
 		}
 	return NULL;

@@ -44,7 +44,7 @@ static struct watch_sample sample_of(const struct watch_view *view, const char *
 	const struct snapshot_head *at = snapshot ? snapshot_head(snapshot, ns) : NULL;
 
 	return (struct watch_sample){ .head = at ? at->head : NULL,
-				      .census = &view->ns.census,
+				      .workload = &view->ns.workload,
 				      .traffic = &view->traffic };
 }
 

@@ -86,7 +86,7 @@ void watch_add_logs(struct watch_result *result, const char *since);
 /* One observation of the namespace. */
 struct watch_sample {
 	const struct head *head; /* NULL: the namespace does not exist */
-	const struct census *census;
+	const struct workload *workload;
 	const struct answers *traffic;
 	/* Since the watch began. Before the deploy: since the commit of `head`. */
 	int64_t elapsed_ms;

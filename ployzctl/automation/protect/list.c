@@ -101,7 +101,7 @@ static bool mounts_volume(const struct service *service)
 /* The items of the volumes stand for the services that mount them. */
 static void add_unhealed(const struct listing *l, const struct head *head)
 {
-	const struct release *release = map_get(&l->status->census.releases, head->ns);
+	const struct release *release = map_get(&l->status->workload.releases, head->ns);
 
 	for (size_t i = 0; release && !head->lineage && i < release->manifest->n_services; i++) {
 		const struct service *service = &release->manifest->services[i];
@@ -110,7 +110,7 @@ static void add_unhealed(const struct listing *l, const struct head *head)
 		if (mounts_volume(service) || service->once || !service->replicas ||
 		    service->replicas == REPLICAS_GLOBAL)
 			continue;
-		if (!shortfall_is_healable(service))
+		if (!readiness_is_healable(service))
 			add_gap(l, object,
 				"it is not healed, because it has a host path or `update: "
 				"stop-first`",

@@ -47,7 +47,7 @@ static bool are_redundant(const struct deletion *deletion)
 	    record->head->open || advice_rewind(inventory, record, NULL).standby)
 		return false;
 	for (size_t i = 0; i < deletion->n_targets; i++)
-		if (inventory_descent(deletion->targets[i]) != DESCENT_ANCESTOR ||
+		if (inventory_ancestry(deletion->targets[i]) != ANCESTRY_ANCESTOR ||
 		    advice_has_own_writes(deletion->targets[i]))
 			return false;
 	return true;

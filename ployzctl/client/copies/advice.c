@@ -23,9 +23,9 @@ bool advice_has_own_writes(const struct inventory_item *item)
 	if (item->copy->capture) {
 		const struct head_volume *row =
 			item->head ? head_volume(item->head, item->volume, NULL) : NULL;
-		const int64_t epoch = descent_epoch(item->copy);
+		const int64_t epoch = ancestry_epoch(item->copy);
 
-		return item->copy->capture->written || descent_gap_of(row, epoch, epoch);
+		return item->copy->capture->written || ancestry_gap_of(row, epoch, epoch);
 	}
 	return item->state == ITEM_UNRECORDED ||
 	       (item->state == ITEM_REPLACED && (item->discarded || !item->ancestor));
@@ -92,8 +92,9 @@ static bool blocks_adoption(const struct inventory *inventory, const struct inve
 	return false;
 }
 
-struct salvage advice_salvage(const struct inventory *inventory, const struct inventory_item *item,
-			      const char *without, struct salvage_machine **machines)
+struct copy_search advice_copy_search(const struct inventory *inventory,
+				      const struct inventory_item *item, const char *without,
+				      struct copy_holder **machines)
 {
 	const struct release *release = map_get(&inventory->releases, item->ns);
 	size_t count = 0;
@@ -102,17 +103,17 @@ struct salvage advice_salvage(const struct inventory *inventory, const struct in
 		const struct inventory_machine *machine = &inventory->machines[i];
 
 		if (!streq(machine->id, without))
-			*array_add(*machines, count) = (struct salvage_machine){
+			*array_add(*machines, count) = (struct copy_holder){
 				snapshot_member(inventory->snapshot, machine->id), machine->listed
 			};
 	}
-	return (struct salvage){ .head = item->head,
-				 .volume = item->volume,
-				 .record = item->record,
-				 .manifest = release ? release->manifest : NULL,
-				 .machines = *machines,
-				 .n_machines = count,
-				 .offsite = inventory->offsite };
+	return (struct copy_search){ .head = item->head,
+				     .volume = item->volume,
+				     .record = item->record,
+				     .manifest = release ? release->manifest : NULL,
+				     .machines = *machines,
+				     .n_machines = count,
+				     .offsite = inventory->offsite };
 }
 
 /* The records of a volume come before its other items. */
@@ -121,16 +122,16 @@ char *advice_newer(const struct inventory *inventory, const char *ns, const char
 {
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
-		_cleanup_free_ struct salvage_machine *machines = NULL;
-		struct salvage salvage;
+		_cleanup_free_ struct copy_holder *machines = NULL;
+		struct copy_search search;
 
 		if (!streq(item->ns, ns) || !streq(item->volume, volume))
 			continue;
 		if (!item->head || (item->record &&
 				    (!advice_is_lost(item) || item->record->mode == VOLUME_SHARED)))
 			return NULL;
-		salvage = advice_salvage(inventory, item, NULL, &machines);
-		return salvage_warning(&salvage, used);
+		search = advice_copy_search(inventory, item, NULL, &machines);
+		return copy_ranking_warning(&search, used);
 	}
 	return NULL;
 }
@@ -138,15 +139,15 @@ char *advice_newer(const struct inventory *inventory, const char *ns, const char
 char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
 		   const char *without)
 {
-	_cleanup_free_ struct salvage_machine *machines = NULL;
-	const struct salvage salvage = advice_salvage(inventory, record, without, &machines);
+	_cleanup_free_ struct copy_holder *machines = NULL;
+	const struct copy_search search = advice_copy_search(inventory, record, without, &machines);
 	_cleanup_free_ char *offer = NULL;
 	struct strbuf text = STRBUF_INIT;
 
 	if (!without && record->record && record->state != ITEM_UNREACHABLE &&
 	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
 		return NULL;
-	offer = salvage_offer(&salvage);
+	offer = copy_ranking_offer(&search);
 	if (!offer)
 		return NULL;
 	if (!without && record->state == ITEM_UNREACHABLE)
@@ -159,9 +160,9 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 
 static char *record_step(const struct inventory *inventory, const struct inventory_item *item)
 {
-	_cleanup_free_ struct salvage_machine *machines = NULL;
-	const struct salvage salvage = advice_salvage(inventory, item, NULL, &machines);
-	const char *silent = salvage_unknown(&salvage);
+	_cleanup_free_ struct copy_holder *machines = NULL;
+	const struct copy_search search = advice_copy_search(inventory, item, NULL, &machines);
+	const char *silent = copy_ranking_unknown(&search);
 	_cleanup_free_ char *offer = advice_offer(inventory, item, NULL);
 	_cleanup_free_ char *command = inventory_rm_command(item);
 	bool shared = item->record->mode == VOLUME_SHARED;
@@ -182,8 +183,9 @@ static char *record_step(const struct inventory *inventory, const struct invento
 static char *adoption_step(const struct inventory *inventory, const struct inventory_item *item,
 			   const struct inventory_item *lost)
 {
-	_cleanup_free_ char *adopt = salvage_adoption(item->machine, item->copy), *offer = NULL;
-	_cleanup_free_ char *command = salvage_adopt_command(item->machine, NULL, item->copy);
+	_cleanup_free_ char *adopt = copy_ranking_adoption(item->machine, item->copy),
+			    *offer = NULL;
+	_cleanup_free_ char *command = copy_ranking_adopt_command(item->machine, NULL, item->copy);
 	_cleanup_free_ char *quoted = xasprintf("`%s`", command);
 
 	if (lost || advice_is_orphan(item))
@@ -202,8 +204,8 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	_cleanup_free_ char *adopt = usable ? adoption_step(inventory, item, record) : NULL;
 	_cleanup_free_ char *command = inventory_rm_command(item);
 
-	if (row && descent_has_succeeded(row, item->copy))
-		return descent_ahead_step(item->ns, row, item->machine, item->generation);
+	if (row && ancestry_has_succeeded(row, item->copy))
+		return ancestry_ahead_step(item->ns, row, item->machine, item->generation);
 	if (record && record->state == ITEM_UNREACHABLE)
 		return xstrdup("keep it until the machine of the recorded copy answers, because it "
 			       "may be the last data");
@@ -213,13 +215,13 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	return steal(adopt);
 }
 
-static void describe_descent(const struct inventory_item *item, struct failure *failure)
+static void describe_ancestry(const struct inventory_item *item, struct failure *failure)
 {
-	_cleanup_free_ char *hint = descent_snapshot_step(item->copy, item->machine);
+	_cleanup_free_ char *hint = ancestry_snapshot_step(item->copy, item->machine);
 
 	failure_set(failure, FAILURE_NOT_READY, hint, "%s%s of volume %s/%s on machine %s %s",
 		    item->state == ITEM_STANDBY ? "a " : "snapshot ", item->copy->capture->name,
-		    item->ns, item->volume, item->machine, descent_text(inventory_descent(item)));
+		    item->ns, item->volume, item->machine, ancestry_text(inventory_ancestry(item)));
 }
 
 static bool precedes_failover(const struct inventory_item *item)
@@ -251,8 +253,8 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 
 		return rewind_check(&found, item->ns, item->record, failure) < 0;
 	}
-	if (inventory_descent(item) != DESCENT_ANCESTOR) {
-		describe_descent(item, failure);
+	if (inventory_ancestry(item) != ANCESTRY_ANCESTOR) {
+		describe_ancestry(item, failure);
 		return true;
 	}
 	if (advice_is_kept(item) && !(item->head && head_volume(item->head, item->volume, NULL)))
@@ -289,8 +291,8 @@ static bool has_standby_elsewhere(const struct inventory *inventory,
 		if (other->state == ITEM_STANDBY && is_sibling(other, item) &&
 		    !strv_contains(leaving, other->machine) &&
 		    !streq(other->machine, record->machine) &&
-		    descent_is_standby(record, other->copy) &&
-		    !descent_is_newer(item->copy, other->copy))
+		    ancestry_is_standby(record, other->copy) &&
+		    !ancestry_is_newer(item->copy, other->copy))
 			return true;
 	}
 	return false;
@@ -340,7 +342,7 @@ char *advice_vacate(const struct inventory *inventory, const struct inventory_it
 
 	if (offer)
 		return offer;
-	if (record && descent_is_standby(record, item->copy))
+	if (record && ancestry_is_standby(record, item->copy))
 		return standby_step(inventory, item, record, leaving);
 	if (!record) {
 		adopt = adoption_step(inventory, item, NULL);
@@ -348,7 +350,7 @@ char *advice_vacate(const struct inventory *inventory, const struct inventory_it
 	}
 	if (item->state == ITEM_STANDBY)
 		return xasprintf("it %s; to delete it, run `ployzctl %s`",
-				 descent_text(descent_of(record, item->copy)), command);
+				 ancestry_text(ancestry_of(record, item->copy)), command);
 	return xasprintf("to keep its data, run `ployzctl volume export %s/%s --snapshot %s "
 			 ">%s-%s-%s.tar`; to delete it, run `ployzctl volume rm %s/%s %s --on %s`",
 			 item->ns, item->volume, name, item->ns, item->volume, name, item->ns,

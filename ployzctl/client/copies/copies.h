@@ -74,7 +74,7 @@ const struct inventory_item *inventory_snapshot(const struct inventory *inventor
 						const char *machine);
 /* Returns whether the volume descends from a snapshot or standby; other items are ancestors. An
  * ancestor is preferred by inventory_snapshot(). */
-enum descent inventory_descent(const struct inventory_item *item);
+enum ancestry inventory_ancestry(const struct inventory_item *item);
 /* Whether a machine has shown the volume as live, and the copy is an ancestor: a replaced copy, a
  * snapshot, or a standby on the same machine. */
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);
@@ -107,8 +107,9 @@ struct rewind advice_rewind(const struct inventory *inventory, const struct inve
 bool advice_is_orphan(const struct inventory_item *item);
 /* Returns the input for the ranking of the item's volume, whose namespace must exist. The caller
  * frees `machines`. The machine `without`, which may be NULL, counts as removed. */
-struct salvage advice_salvage(const struct inventory *inventory, const struct inventory_item *item,
-			      const char *without, struct salvage_machine **machines);
+struct copy_search advice_copy_search(const struct inventory *inventory,
+				      const struct inventory_item *item, const char *without,
+				      struct copy_holder **machines);
 /* Returns a warning if the volume is lost and has a newer copy than `used` (NULL: its backup), or
  * NULL. */
 char *advice_newer(const struct inventory *inventory, const char *ns, const char *volume,

@@ -161,7 +161,7 @@ static void mark_ancestor(struct inventory *inventory, const struct inventory_it
 	}
 }
 
-/* A generation shows no descent: a volume may be created again, or adopted from an old copy. */
+/* A generation shows no ancestry: a volume may be created again, or adopted from an old copy. */
 void inventory_trace(struct inventory *inventory, const struct inventory_item *record,
 		     struct volume_move *const *moves, size_t n_moves)
 {
@@ -211,21 +211,21 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 	return NULL;
 }
 
-enum descent inventory_descent(const struct inventory_item *item)
+enum ancestry inventory_ancestry(const struct inventory_item *item)
 {
 	if (item->state != ITEM_SNAPSHOT && item->state != ITEM_STANDBY)
-		return DESCENT_ANCESTOR;
-	return descent_of(item->head ? head_volume(item->head, item->volume, NULL) : NULL,
-			  item->copy);
+		return ANCESTRY_ANCESTOR;
+	return ancestry_of(item->head ? head_volume(item->head, item->volume, NULL) : NULL,
+			   item->copy);
 }
 
 static bool is_preferred(const struct inventory_item *a, const struct inventory_item *b)
 {
-	bool ancestor = inventory_descent(a) == DESCENT_ANCESTOR;
+	bool ancestor = inventory_ancestry(a) == ANCESTRY_ANCESTOR;
 
-	if (ancestor != (inventory_descent(b) == DESCENT_ANCESTOR))
+	if (ancestor != (inventory_ancestry(b) == ANCESTRY_ANCESTOR))
 		return ancestor;
-	return descent_is_newer(a->copy, b->copy);
+	return ancestry_is_newer(a->copy, b->copy);
 }
 
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
@@ -280,7 +280,7 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 	const struct inventory_item *live = live_sibling(inventory, item);
 
 	if (!item->copy || item->copy->state == COPY_CONFIRMED ||
-	    inventory_descent(item) != DESCENT_ANCESTOR)
+	    inventory_ancestry(item) != ANCESTRY_ANCESTOR)
 		return false;
 	if (item->state == ITEM_PARTIAL)
 		return true;

@@ -41,7 +41,7 @@ static void survey_volume(struct ployzctl *ctl, const struct inventory *inventor
 	const char *rebooting = rebooting_machine(inventory, volume);
 
 	if (standby && !streq(standby->machine, volume->machine) &&
-	    inventory_descent(standby) == DESCENT_ANCESTOR)
+	    inventory_ancestry(standby) == ANCESTRY_ANCESTOR)
 		site->taken = xstrdup(standby->copy->capture->taken);
 	if (site->coverage != COVERAGE_WANTED)
 		return;

@@ -32,7 +32,7 @@ static void find_group(struct group *group, const char *volume)
 		if (service_mounts(&manifest->services[i], volume))
 			group->service = &manifest->services[i];
 	if (group->service)
-		group->volumes = salvage_group(manifest, group->service);
+		group->volumes = copy_ranking_group(manifest, group->service);
 	strv_push_unique(&group->volumes, xstrdup(volume));
 }
 
@@ -52,13 +52,13 @@ static bool is_active(const struct group *group, const char *machine)
 	const struct member *member = snapshot_member(snapshot, machine);
 
 	return member && member->life_cycle == MACHINE_ACTIVE &&
-	       !shortfall_region_is_closed(snapshot, member->region);
+	       !readiness_region_is_closed(snapshot, member->region);
 }
 
 static bool is_standby(const struct group *group, const struct inventory_item *item)
 {
 	return item->state == ITEM_STANDBY && strv_contains(group->volumes, item->volume) &&
-	       inventory_descent(item) == DESCENT_ANCESTOR &&
+	       inventory_ancestry(item) == ANCESTRY_ANCESTOR &&
 	       !streq(item->machine, group->home->id);
 }
 
@@ -85,7 +85,7 @@ static const char *newest_standby(const struct group *group, enum among among)
 		    (among != AMONG_ALL && !is_active(group, item->machine)) ||
 		    (among == AMONG_APART && !is_apart(group, item->machine)))
 			continue;
-		if (!newest || descent_is_newer(item->copy, newest->copy))
+		if (!newest || ancestry_is_newer(item->copy, newest->copy))
 			newest = item;
 	}
 	return newest ? newest->machine : NULL;

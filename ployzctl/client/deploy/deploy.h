@@ -362,7 +362,7 @@ int verb_diff(struct ployzctl *ctl, const struct command *command);
 
 struct ns_view {
 	struct snapshot *snapshot;
-	struct census census;
+	struct workload workload;
 };
 /* Gathers one namespace, or all if `ns` is NULL. */
 int ns_gather(struct ployzctl *ctl, const char *ns, struct ns_view *ret, struct failure *failure);

@@ -203,7 +203,8 @@ static char **find_doubts(const struct deploy_task *task)
 	at = snapshot_head(view.snapshot, task->plan->ns);
 	for (size_t i = 0; i < at->head->n_services; i++) {
 		const struct head_service *service = &at->head->services[i];
-		const struct tally tally = shortfall_service(&view.census, at->head, service, NULL);
+		const struct tally tally =
+			readiness_service(&view.workload, at->head, service, NULL);
 
 		if (tally.wanted && !tally.ready)
 			strv_push(&doubts,

@@ -94,8 +94,8 @@ int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool sho
 static char *backup_step(const struct offsite_state *state, const char *ns, const char *volume)
 {
 	const struct head head = { .ns = (char *)ns };
-	_cleanup_free_ char *offer = salvage_offer(
-		&(struct salvage){ .head = &head, .volume = volume, .offsite = state });
+	_cleanup_free_ char *offer = copy_ranking_offer(
+		&(struct copy_search){ .head = &head, .volume = volume, .offsite = state });
 
 	if (offer)
 		return xasprintf(

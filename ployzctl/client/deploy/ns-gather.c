@@ -1,14 +1,15 @@
 /* Gathers the state and the history of namespaces, and prints nothing. */
 #include "ployzctl/client/deploy/deploy.h"
 
-#define CENSUS_USEC (3 * 1000000ULL) /* how long to wait for a machine */
+#define WORKLOAD_USEC (3 * 1000000ULL) /* how long to wait for a machine */
 
-static json_t *head_json(const struct head *head, const struct census *census, uint64_t sequence)
+static json_t *head_json(const struct head *head, const struct workload *workload,
+			 uint64_t sequence)
 {
 	json_t *json = codec_encode(&head_schema, head);
 
-	if (census && head->n_services + head->n_volumes)
-		shortfall_annotate(census, head, json);
+	if (workload && head->n_services + head->n_volumes)
+		readiness_annotate(workload, head, json);
 	json_object_set_new(json, "sequence", json_integer((json_int_t)sequence));
 	return json;
 }
@@ -25,17 +26,17 @@ int ns_gather(struct ployzctl *ctl, const char *ns, struct ns_view *ret, struct 
 		namespace_unknown(ns, failure);
 		return -ENOENT;
 	}
-	ret->census = (struct census){
-		.ctl = ctl, .snapshot = ret->snapshot, .ns = ns, .wait_usec = CENSUS_USEC
+	ret->workload = (struct workload){
+		.ctl = ctl, .snapshot = ret->snapshot, .ns = ns, .wait_usec = WORKLOAD_USEC
 	};
-	return census_take(&ret->census);
+	return workload_gather(&ret->workload);
 }
 
 /* A removed namespace remains in the log as an empty head. */
 bool ns_view_has(const struct ns_view *view, const struct head *head)
 {
-	if (view->census.ns)
-		return streq(head->ns, view->census.ns);
+	if (view->workload.ns)
+		return streq(head->ns, view->workload.ns);
 	return head->n_services || head->open || head_volume_at(head, 0);
 }
 
@@ -48,14 +49,14 @@ json_t *ns_view_json(const struct ns_view *view)
 
 		if (ns_view_has(view, at->head))
 			json_array_append_new(heads,
-					      head_json(at->head, &view->census, at->sequence));
+					      head_json(at->head, &view->workload, at->sequence));
 	}
 	return heads;
 }
 
 void ns_view_clear(struct ns_view *view)
 {
-	census_clear(&view->census);
+	workload_clear(&view->workload);
 	snapshot_free(view->snapshot);
 }
 

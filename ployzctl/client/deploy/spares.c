@@ -9,7 +9,7 @@
 #define COPY_POLL_USEC 200000ull
 
 struct survey {
-	const struct census *census;
+	const struct workload *workload;
 	char **machines;      /* those that answer, and take new instances */
 	struct answers lists; /* their images */
 	struct answers plans;
@@ -26,16 +26,17 @@ static void survey_clear(struct survey *survey)
 
 /* --- finding */
 
-static char **machines_in_service(const struct census *census)
+static char **machines_in_service(const struct workload *workload)
 {
 	char **machines = NULL;
 
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct response *response = &census->responses[i];
-		const struct member *member = snapshot_member(census->snapshot, response->machine);
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const struct response *response = &workload->responses[i];
+		const struct member *member =
+			snapshot_member(workload->snapshot, response->machine);
 
 		if (response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
-		    !shortfall_region_is_closed(census->snapshot, member->region))
+		    !readiness_region_is_closed(workload->snapshot, member->region))
 			strv_push(&machines, xstrdup(member->id));
 	}
 	return machines;
@@ -87,7 +88,7 @@ static bool needs_plan(const struct survey *survey, const struct head *head)
 {
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct service *spec =
-			shortfall_spec(survey->census, head, &head->services[i]);
+			workload_spec(survey->workload, head, &head->services[i]);
 
 		if (spec && may_lack_copy(survey, &head->services[i], spec))
 			return true;
@@ -106,8 +107,8 @@ static bool is_refused(const struct survey *survey)
 
 static void ask_plan(struct survey *survey, const char *ns)
 {
-	struct ployzctl *ctl = survey->census->ctl;
-	const struct release *release = map_get(&survey->census->releases, ns);
+	struct ployzctl *ctl = survey->workload->ctl;
+	const struct release *release = map_get(&survey->workload->releases, ns);
 	struct relocation relocation = { .slot = -1, .heal = true, .spread = true };
 	const struct plan_request request = { .manifest = release->manifest,
 					      .digests = release->digests,
@@ -117,34 +118,34 @@ static void ask_plan(struct survey *survey, const char *ns)
 	answers_ask(ctl, &survey->plans, SUBJECT_PLAN, ctl->machine, &request, PLAN_USEC);
 }
 
-static bool has_spares(const struct census *census)
+static bool has_spares(const struct workload *workload)
 {
-	return census->n_responses >= SPARE_HOLDERS && !census->snapshot->mirror &&
-	       snapshot_all_have(census->snapshot, FEATURE_RECOVERY);
+	return workload->n_responses >= SPARE_HOLDERS && !workload->snapshot->mirror &&
+	       snapshot_all_have(workload->snapshot, FEATURE_RECOVERY);
 }
 
 /* Returns 0 or -EINTR. */
 static int survey_take(struct survey *survey)
 {
-	const struct census *census = survey->census;
+	const struct workload *workload = survey->workload;
 
-	if (!has_spares(census))
+	if (!has_spares(workload))
 		return 0;
-	survey->machines = machines_in_service(census);
-	for (size_t i = 0; survey->machines && i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	survey->machines = machines_in_service(workload);
+	for (size_t i = 0; survey->machines && i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
 		if (!survey->lists.count && needs_plan(survey, head) &&
-		    await_machines(census->ctl, SUBJECT_IMAGE_LIST, survey->machines, NULL,
-				   census->wait_usec, &survey->lists) < 0)
+		    await_machines(workload->ctl, SUBJECT_IMAGE_LIST, survey->machines, NULL,
+				   workload->wait_usec, &survey->lists) < 0)
 			return -EINTR;
 		if (!is_refused(survey) && needs_plan(survey, head))
 			ask_plan(survey, head->ns);
 		if (survey->plans.pending >= PLANS_AT_ONCE &&
-		    await_answers(census->ctl, &survey->plans) < 0)
+		    await_answers(workload->ctl, &survey->plans) < 0)
 			return -EINTR;
 	}
-	return await_answers(census->ctl, &survey->plans);
+	return await_answers(workload->ctl, &survey->plans);
 }
 
 static void note_failures(const struct survey *survey, struct problem_list *notes)
@@ -159,18 +160,18 @@ static void note_failures(const struct survey *survey, struct problem_list *note
 				survey->namespaces[i], survey->plans.items[i].failure.message);
 }
 
-int spares_note(const struct census *census, struct problem_list *notes)
+int spares_note(const struct workload *workload, struct problem_list *notes)
 {
-	_cleanup_(survey_clear) struct survey survey = { .census = census };
+	_cleanup_(survey_clear) struct survey survey = { .workload = workload };
 
 	/* A plan would wait for the slow machine. */
-	for (size_t i = 0; has_spares(census) && i < census->n_responses; i++)
-		if (census->responses[i].slow) {
+	for (size_t i = 0; has_spares(workload) && i < workload->n_responses; i++)
+		if (workload->responses[i].slow) {
 			problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("images"),
 				    next_step_new(NEXT_REPEAT),
 				    "cannot check the copies of the images: machine %s does not "
 				    "answer in time",
-				    census->responses[i].machine);
+				    workload->responses[i].machine);
 			return 0;
 		}
 	if (survey_take(&survey) < 0)
@@ -240,14 +241,14 @@ static bool make_copy(struct ployzctl *ctl, char *ns, const struct plan_image *s
 	return false;
 }
 
-int spares_make(const struct census *census, char ***copied)
+int spares_make(const struct workload *workload, char ***copied)
 {
-	_cleanup_(survey_clear) struct survey survey = { .census = census };
+	_cleanup_(survey_clear) struct survey survey = { .workload = workload };
 	_cleanup_(problem_list_clear) struct problem_list failures = { NULL, 0 };
 	int code = EXIT_DONE;
 
 	if (survey_take(&survey) < 0)
-		return await_report(census->ctl, NULL);
+		return await_report(workload->ctl, NULL);
 	note_failures(&survey, &failures);
 	for (size_t i = 0; i < failures.n_problems; i++)
 		code = session_refuse(FAILURE_NOT_READY, failures.problems[i].next, "%s",
@@ -256,7 +257,7 @@ int spares_make(const struct census *census, char ***copied)
 		const struct plan *plan = survey.plans.items[i].value;
 
 		for (size_t j = 0; plan && j < plan->n_spares; j++)
-			if (make_copy(census->ctl, plan->ns, &plan->spares[j]))
+			if (make_copy(workload->ctl, plan->ns, &plan->spares[j]))
 				strv_push_unique(copied, xasprintf("%s/%s", plan->ns,
 								   plan->spares[j].service));
 			else
@@ -269,7 +270,8 @@ void spares_replace(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+	_cleanup_(workload_clear) struct workload workload = { .ctl = ctl,
+							       .wait_usec = REQUEST_USEC };
 	_cleanup_(strv_freep) char **machines = NULL, **copied = NULL;
 
 	if (snapshot_read(ctl, &snapshot, &failure) < 0) {
@@ -278,10 +280,10 @@ void spares_replace(struct ployzctl *ctl)
 				       "cannot check the copies of images: %s", failure.message);
 		return;
 	}
-	census.snapshot = snapshot;
+	workload.snapshot = snapshot;
 	machines = snapshot_machines(snapshot);
-	census_assume(&census, machines);
-	if (snapshot_all_have(census.snapshot, FEATURE_RECOVERY) &&
-	    census_read_manifests(&census) == 0)
-		spares_make(&census, &copied);
+	workload_assume(&workload, machines);
+	if (snapshot_all_have(workload.snapshot, FEATURE_RECOVERY) &&
+	    workload_read_manifests(&workload) == 0)
+		spares_make(&workload, &copied);
 }

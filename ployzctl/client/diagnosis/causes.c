@@ -46,7 +46,7 @@ static void locate_instance(const struct status *status, const char *id, struct 
 		if (!slot)
 			continue;
 		finding->head = head;
-		finding->state = shortfall_state(&status->census, slot->machine, id);
+		finding->state = workload_state(&status->workload, slot->machine, id);
 		if (!finding->machine)
 			finding->machine = xstrdup(slot->machine);
 	}
@@ -165,7 +165,7 @@ static bool is_other_end(struct relation r)
 static bool is_behind_link(struct relation r)
 {
 	const struct response *response =
-		shortfall_response(&r.all->status->census, r.effect->machine);
+		workload_response(&r.all->status->workload, r.effect->machine);
 
 	return response && response->presence == PRESENCE_SILENT &&
 	       status_stores_are_apart(r.all->status);
@@ -174,7 +174,7 @@ static bool is_behind_link(struct relation r)
 static bool is_behind_path(struct relation r)
 {
 	return r.effect->state.unknown &&
-	       strv_contains(r.all->status->census.narrow, r.effect->machine);
+	       strv_contains(r.all->status->workload.narrow, r.effect->machine);
 }
 
 static bool mounts_volume(struct relation r)
@@ -183,7 +183,7 @@ static bool mounts_volume(struct relation r)
 
 	if (!r.effect->service || r.effect->head != r.cause->head || !r.cause->volume)
 		return false;
-	spec = shortfall_spec(&r.all->status->census, r.effect->head, r.effect->service);
+	spec = workload_spec(&r.all->status->workload, r.effect->head, r.effect->service);
 	return spec && service_mounts(spec, r.cause->volume);
 }
 
@@ -240,7 +240,7 @@ static bool answers_check(struct relation r)
 
 static bool has_ready_replica(struct relation r)
 {
-	return shortfall_service(&r.all->status->census, r.cause->head, r.cause->service, NULL)
+	return readiness_service(&r.all->status->workload, r.cause->head, r.cause->service, NULL)
 		       .ready > 0;
 }
 
@@ -263,13 +263,13 @@ static bool may_call(struct relation r)
 
 	if (!r.effect->service || !r.cause->service || head != r.cause->head)
 		return false;
-	spec = shortfall_spec(&r.all->status->census, head, r.effect->service);
+	spec = workload_spec(&r.all->status->workload, head, r.effect->service);
 	if (spec && strv_contains(spec->depends_on, r.cause->service->name))
 		return true;
 	for (size_t i = 0; i < head->n_routes; i++)
 		if (streq(head->routes[i].service, r.cause->service->name))
 			return false;
-	spec = shortfall_spec(&r.all->status->census, head, r.cause->service);
+	spec = workload_spec(&r.all->status->workload, head, r.cause->service);
 	for (size_t i = 0; spec && i < spec->n_mounts; i++)
 		if (spec->mounts[i].volume)
 			return r.cause->service->n_ports > 0;

@@ -160,17 +160,17 @@ char *status_store_summary(const struct status *status)
 static void add_removable(const struct status *status, const char *machine, const char *detail,
 			  struct problem_list *problems)
 {
-	_cleanup_(stakes_clear) struct stakes stakes = { NULL, 0, 0 };
+	_cleanup_(volume_loss_clear) struct volume_loss loss = { NULL, 0, 0 };
 	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
-	const struct remedies remedies = shortfall_remedies(&status->census, machine);
+	const struct remedies remedies = readiness_remedies(&status->workload, machine);
 	_cleanup_free_ char *volumes = NULL, *offers = remedies.data;
 	const char *lead = offers ? "; for its other instances," : "if it is dead,";
 	_cleanup_free_ char *failover = xasprintf("`ployzctl failover %s`", machine);
 	const bool has_failover = snapshot_all_have(status->snapshot, FEATURE_FAILOVER);
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
-		stakes_add(&stakes, status->snapshot->heads[i].head, machine);
-	volumes = stakes_text(&stakes);
+		volume_loss_add(&loss, status->snapshot->heads[i].head, machine);
+	volumes = volume_loss_text(&loss);
 	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
 	if (offers)
 		strbuf_printf(&steps, "if it is dead, %s", offers);
@@ -250,7 +250,7 @@ static void add_unreachable(const struct status *status, const char *machine,
 	_cleanup_free_ char *recovery = recovery_of(status);
 
 	/* The machine runs, and the path is reported with its own cure. */
-	if (strv_contains(status->census.narrow, machine))
+	if (strv_contains(status->workload.narrow, machine))
 		return;
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		problem_add(problems, PROBLEM_MACHINE_REMOVED, OBJECT_OF(status->ctl->local),

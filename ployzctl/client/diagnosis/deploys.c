@@ -184,8 +184,8 @@ static void uncommitted_problems(const struct status *status, const struct respo
 void status_deploy_problems(const struct status *status, struct problem_list *problems)
 {
 	for (size_t i = 0;
-	     status->records && !status->snapshot->mirror && i < status->census.n_responses; i++)
-		uncommitted_problems(status, &status->census.responses[i], problems);
+	     status->records && !status->snapshot->mirror && i < status->workload.n_responses; i++)
+		uncommitted_problems(status, &status->workload.responses[i], problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
@@ -201,7 +201,7 @@ static bool is_stopped_by_deploy(const struct status *status, const struct head 
 	struct slot_state state = { 0 };
 
 	if (slot)
-		state = shortfall_state(&status->census, slot->machine, instance);
+		state = workload_state(&status->workload, slot->machine, instance);
 	return state.last && !state.unknown &&
 	       (state.last->state == INSTANCE_DRAINING || state.last->state == INSTANCE_STOPPED) &&
 	       status_age_usec(status, state.last->since) < STOPPED_USEC;

@@ -77,7 +77,7 @@ struct status {
 	size_t n_routes;
 	struct answers traffic; /* asked for only if a route has had errors, or a probe is slow */
 	char *traffic_error;
-	struct census census;
+	struct workload workload;
 	struct witnesses witnesses;
 	/* What each agentd's test of the firewall has found; `peer` is the machine. */
 	struct problem_list firewalls;
@@ -174,7 +174,7 @@ bool route_list_has_head(const struct status *status, const struct route_list *l
 			 const struct snapshot_head *at);
 /* Whether the service has an instance that is ready now, and also according to the facts that the
  * gateway has applied, which end at sequence `facts`. */
-bool route_has_ready_instance(const struct census *census, const struct head_service *service,
+bool route_has_ready_instance(const struct workload *workload, const struct head_service *service,
 			      int64_t facts);
 void status_route_problems(const struct status *status, struct problem_list *problems);
 
@@ -196,14 +196,15 @@ bool reboot_explains(const struct status *status, const struct problem *problem)
 /* Replaces the next step for a machine that is absent because of one. */
 void reboot_advise(const struct status *status, struct problem_list *problems);
 
-/* --- custody.c (pure) */
+/* --- key-holders.c (pure) */
 
 /* Adds a problem for the operator keys, and one for the secrets, that would be lost with `losses`
  * machines. Adds nothing in a cluster that has no further machine. */
-void custody_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list);
+void key_holders_dependence(const struct keyring *keyring, size_t losses,
+			    struct problem_list *list);
 /* Adds the problems that `doctor` reports: the dependence on one machine, secrets that no member
  * can decrypt, and operators of removed machines. */
-void custody_problems(const struct keyring *keyring, struct problem_list *list);
+void key_holders_problems(const struct keyring *keyring, struct problem_list *list);
 
 /* --- hidden.c (pure) */
 
@@ -212,7 +213,7 @@ bool status_hides(const struct problem *problem, const void *userdata);
 
 /* --- links.c (pure) */
 
-/* Fills `witnesses`, and the `presence` in the census, from the statuses of the meshds. */
+/* Fills `witnesses`, and the `presence` in the workload, from the statuses of the meshds. */
 void status_take_witnesses(struct status *status);
 /* Whether the meshd of machine `from` has reported that it gets the echoes of `to`. */
 bool status_reaches(const struct status *status, const char *from, const char *to);

@@ -76,8 +76,8 @@ static bool has_protected_volume(const struct status *status)
 	for (size_t i = 0; status->offsite && i < status->snapshot->n_heads; i++)
 		if (status->snapshot->heads[i].head->n_volumes)
 			return true;
-	for (size_t i = 0; i < status->census.n_standbys; i++)
-		if (status->census.standbys[i].copy->capture)
+	for (size_t i = 0; i < status->workload.n_standbys; i++)
+		if (status->workload.standbys[i].copy->capture)
 			return true;
 	return false;
 }
@@ -90,9 +90,9 @@ static char **absent_machines(const struct status *status)
 	for (size_t i = 0; i < status->n_observed; i++)
 		if (!status->observed[i].answer && streq(status->observed[i].daemon, "placerd"))
 			strv_push(&machines, xstrdup(status->observed[i].machine));
-	for (size_t i = 0; i < status->census.n_responses; i++)
-		if (status->census.responses[i].error)
-			strv_push_unique(&machines, xstrdup(status->census.responses[i].machine));
+	for (size_t i = 0; i < status->workload.n_responses; i++)
+		if (status->workload.responses[i].error)
+			strv_push_unique(&machines, xstrdup(status->workload.responses[i].machine));
 	return machines;
 }
 

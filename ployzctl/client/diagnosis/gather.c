@@ -110,12 +110,12 @@ static void ask_all(struct status *status, struct requests *requests)
 	 * the machine anyway, so that its meshd can report the mismatch. */
 	strv_push_unique(&machines, xstrdup(ctl->machine));
 	ask_daemons(status, machines, &requests->daemons);
-	status->census = (struct census){ .ctl = ctl,
-					  .timetable = &status->timetable,
-					  .snapshot = status->snapshot,
-					  .wait_usec = usec,
-					  .verifies_standbys = true };
-	census_begin(&status->census);
+	status->workload = (struct workload){ .ctl = ctl,
+					      .timetable = &status->timetable,
+					      .snapshot = status->snapshot,
+					      .wait_usec = usec,
+					      .verifies_standbys = true };
+	workload_begin(&status->workload);
 	if (status->doctor && !status->skips_firewalls)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
 				 usec);
@@ -291,9 +291,9 @@ static void take_all(struct status *status, const struct requests *requests)
 		free(steal(status->certificates_error));
 	for (size_t i = 0; i < status->n_observed; i++)
 		if (streq(status->observed[i].daemon, "agentd"))
-			census_add_standbys(&status->census, status->observed[i].machine,
-					    status->observed[i].answer);
-	status->census.narrow = status_narrow(status);
+			workload_add_standbys(&status->workload, status->observed[i].machine,
+					      status->observed[i].answer);
+	status->workload.narrow = status_narrow(status);
 	status_take_witnesses(status);
 }
 
@@ -359,7 +359,7 @@ static void read_offsite(struct status *status)
 
 	if (schedules_read_offsite(status->ctl, &status->offsite, &failure) < 0)
 		status->offsite_error = steal(failure.message);
-	status->census.offsite = status->offsite;
+	status->workload.offsite = status->offsite;
 }
 
 /* Reads what does not depend on the daemons' answers, while these arrive. Returns false if the
@@ -400,9 +400,9 @@ int status_gather(struct status *status, struct failure *failure)
 	status->asked_usec = time_now_usec();
 	ask_all(status, &requests);
 	store_answers = read_meanwhile(status);
-	status->census.offsite_unknown = !store_answers || status->offsite_error;
+	status->workload.offsite_unknown = !store_answers || status->offsite_error;
 	ask_index(status, &requests);
-	if (census_finish(&status->census) < 0 || await_answers(ctl, &requests.daemons) < 0)
+	if (workload_finish(&status->workload) < 0 || await_answers(ctl, &requests.daemons) < 0)
 		return -EINTR;
 	ask_index(status, &requests);
 	if (await_answers(ctl, &requests.index) < 0)
@@ -444,7 +444,7 @@ void status_clear(struct status *status)
 	free(status->routes);
 	answers_clear(&status->traffic);
 	free(status->traffic_error);
-	census_clear(&status->census);
+	workload_clear(&status->workload);
 	witnesses_clear(&status->witnesses);
 	problem_list_clear(&status->local);
 	free(status->records_error);
@@ -496,8 +496,8 @@ static void find_slow(const struct status *status, const struct head *head, char
 		for (size_t j = 0; service && j < service->n_slots; j++) {
 			const struct slot *slot = &service->slots[j];
 
-			if (shortfall_is_slow(
-				    shortfall_state(&status->census, slot->machine, slot->instance)
+			if (workload_is_slow(
+				    workload_state(&status->workload, slot->machine, slot->instance)
 					    .last))
 				strv_push_unique(namespaces, xstrdup(head->ns));
 		}

@@ -56,8 +56,8 @@ static bool lacks_instance(const struct status *status, const char *instance)
 				const struct slot *slot = &head->services[j].slots[k];
 
 				if (streq(slot->instance, instance))
-					return shortfall_state(&status->census, slot->machine,
-							       instance)
+					return workload_state(&status->workload, slot->machine,
+							      instance)
 						.unknown;
 			}
 	}
@@ -66,8 +66,8 @@ static bool lacks_instance(const struct status *status, const char *instance)
 
 static bool lacks_machine(const struct status *status)
 {
-	for (size_t i = 0; i < status->census.n_responses; i++)
-		if (status->census.responses[i].error)
+	for (size_t i = 0; i < status->workload.n_responses; i++)
+		if (status->workload.responses[i].error)
 			return true;
 	return false;
 }
@@ -94,7 +94,7 @@ static bool lacks_source(const struct status *status, enum problem_source source
 	case FOUND_IN_USAGE:
 		return !status->usage;
 	case FOUND_IN_MANIFESTS:
-		return status->census.unread.n_problems > 0;
+		return status->workload.unread.n_problems > 0;
 	default:
 		return false;
 	}

@@ -215,7 +215,7 @@ static void check_lost(const struct keyring *keyring, const struct secret *secre
 
 /* --- all checks */
 
-void custody_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list)
+void key_holders_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list)
 {
 	if (keyring->members.count <= losses)
 		return;
@@ -223,9 +223,9 @@ void custody_dependence(const struct keyring *keyring, size_t losses, struct pro
 	check_secrets(keyring, losses, list);
 }
 
-void custody_problems(const struct keyring *keyring, struct problem_list *list)
+void key_holders_problems(const struct keyring *keyring, struct problem_list *list)
 {
-	custody_dependence(keyring, 1, list);
+	key_holders_dependence(keyring, 1, list);
 	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));)
 		check_lost(keyring, i->value, list);
 	for (struct map_item *i = NULL; (i = map_next(&keyring->removed, i));) {

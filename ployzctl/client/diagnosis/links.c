@@ -73,8 +73,8 @@ void status_take_witnesses(struct status *status)
 	for (char **member = witnesses->members; member && *member; member++)
 		if (!strv_contains(unreported, *member))
 			take_report(witnesses, *member, mesh_of(status, *member), unreported);
-	for (size_t i = 0; i < status->census.n_responses; i++) {
-		struct response *response = &status->census.responses[i];
+	for (size_t i = 0; i < status->workload.n_responses; i++) {
+		struct response *response = &status->workload.responses[i];
 		_cleanup_(liveness_clear) struct liveness liveness = { .reason = NULL };
 
 		if (!response->error)

@@ -101,7 +101,7 @@ static bool replaces_data(const struct status *status, const struct unfinished_r
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *record = &head->volumes[i];
 		const struct response *response =
-			shortfall_response(&status->census, record->machine);
+			workload_response(&status->workload, record->machine);
 
 		if (!response || response->contact == CONTACT_SILENT ||
 		    (restore->volume && !streq(restore->volume, record->name)))
@@ -194,7 +194,7 @@ static struct next_step protection_step(const struct status *status, const struc
 static void add_notes(const struct status *status, const struct head *head,
 		      struct problem_list *notes)
 {
-	const struct release *release = map_get(&status->census.releases, head->ns);
+	const struct release *release = map_get(&status->workload.releases, head->ns);
 	_cleanup_(strv_freep) char **paths = release ? offsite_host_paths(release->manifest) : NULL;
 	_cleanup_free_ char *list = strv_join(paths, ", ");
 
@@ -202,7 +202,7 @@ static void add_notes(const struct status *status, const struct head *head,
 		const struct head_volume *volume = &head->volumes[i];
 		const bool earlier = offsite_is_earlier(status->offsite, head->ns, volume);
 
-		if (shortfall_standby(&status->census, head->ns, volume) ||
+		if (readiness_standby(&status->workload, head->ns, volume) ||
 		    (!earlier && offsite_has_volume(status->offsite, head->ns, volume->name)))
 			continue;
 		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),

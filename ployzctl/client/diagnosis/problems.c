@@ -76,14 +76,14 @@ static void store_problems(const struct status *status, struct problem_list *pro
 /* Once its time has passed, such a standby looks newer than it is. */
 static void standby_date_problems(const struct status *status, struct problem_list *problems)
 {
-	for (size_t i = 0; i < status->census.n_standbys; i++) {
-		const char *machine = status->census.standbys[i].machine;
-		const struct volume_copy *copy = status->census.standbys[i].copy;
-		const struct head_volume *record = shortfall_record(&status->census, copy);
+	for (size_t i = 0; i < status->workload.n_standbys; i++) {
+		const char *machine = status->workload.standbys[i].machine;
+		const struct volume_copy *copy = status->workload.standbys[i].copy;
+		const struct head_volume *record = readiness_record(&status->workload, copy);
 		uint64_t taken_usec = 0;
 
 		if (!record || streq(record->machine, machine) ||
-		    !descent_is_standby(record, copy) ||
+		    !ancestry_is_standby(record, copy) ||
 		    time_parse(copy->capture->taken, &taken_usec) < 0 ||
 		    taken_usec <= status->now_usec + CHECK_CLOCK_USEC)
 			continue;
@@ -163,13 +163,13 @@ struct problem_list *status_problems(const struct status *status)
 	status_link_problems(status, problems);
 	status_nats_problems(status, problems);
 	feature_problems(status, problems);
-	custody_problems(&status->keyring, problems);
+	key_holders_problems(&status->keyring, problems);
 	status_route_problems(status, problems);
 	status_tls_problems(status, problems);
 	status_schedule_problems(status, problems);
 	status_offsite_problems(status, problems);
 	status_alert_problems(status, problems);
-	shortfall_problems(&status->census, problems);
+	readiness_problems(&status->workload, problems);
 	standby_date_problems(status, problems);
 	protection_problems(status, problems);
 	status_deploy_problems(status, problems);
@@ -195,14 +195,15 @@ static void note_trust(const struct route_trust *trust, struct problem_list *not
 void status_notes(const struct status *status, struct problem_list *notes)
 {
 	note_trust(status->snapshot->trust, notes);
-	shortfall_crowding(&status->census, notes);
+	readiness_crowding(&status->workload, notes);
 	status_offsite_notes(status, notes);
 	status_nats_notes(status, notes);
 	status_abandoned_notes(status, notes);
 	status_restart_notes(status, notes);
 	for (struct map_item *i = NULL; (i = map_next(&status->keyring.removed, i));)
 		if (!((const struct member *)i->value)->wiped)
-			disclosure_note(&status->keyring, &status->census.releases, i->key, notes);
+			disclosure_note(&status->keyring, &status->workload.releases, i->key,
+					notes);
 	add_planned(status, true, notes);
 	if (status->protection && status->protection->measuring)
 		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),

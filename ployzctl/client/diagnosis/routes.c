@@ -45,19 +45,19 @@ const struct route_view *route_view_of(const struct route_list *list, const char
 	return NULL;
 }
 
-static bool slot_ready(const struct census *census, const struct slot *slot)
+static bool slot_ready(const struct workload *workload, const struct slot *slot)
 {
 	const struct instance *fact =
-		snapshot_instance(census->snapshot, slot->machine, slot->instance);
+		snapshot_instance(workload->snapshot, slot->machine, slot->instance);
 
 	return fact && fact->state == INSTANCE_READY && !fact->finished &&
-	       shortfall_state(census, slot->machine, slot->instance).ready;
+	       workload_state(workload, slot->machine, slot->instance).ready;
 }
 
-bool route_has_ready_instance(const struct census *census, const struct head_service *service,
+bool route_has_ready_instance(const struct workload *workload, const struct head_service *service,
 			      int64_t facts)
 {
-	const struct snapshot *snapshot = census->snapshot;
+	const struct snapshot *snapshot = workload->snapshot;
 
 	for (size_t i = 0; service && i < service->n_slots; i++)
 		for (size_t j = 0; j < snapshot->n_instances; j++) {
@@ -65,7 +65,7 @@ bool route_has_ready_instance(const struct census *census, const struct head_ser
 
 			if ((int64_t)entry->sequence <= facts &&
 			    streq(entry->list->machine, service->slots[i].machine) &&
-			    slot_ready(census, &service->slots[i]) &&
+			    slot_ready(workload, &service->slots[i]) &&
 			    instances_find(entry->list, service->slots[i].instance))
 				return true;
 		}
@@ -100,7 +100,7 @@ static void route_problem(const struct status *status, const struct observed_rou
 			    "route %s of namespace %s missing from the gateway on machine %s",
 			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
-		 route_has_ready_instance(&status->census, service, routes->list->applied.facts))
+		 route_has_ready_instance(&status->workload, service, routes->list->applied.facts))
 		problem_add(problems, PROBLEM_ROUTE_UNSERVED,
 			    OBJECT_OF(routes->machine, head->ns, route->key),
 			    next_step_new("run `ployzctl route ls`"),

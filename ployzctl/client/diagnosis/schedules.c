@@ -195,27 +195,28 @@ static bool includes(const struct refresh *refresh, const struct head_volume *vo
 static bool fails_over_with(const struct status *status, const struct refresh *refresh,
 			    const struct head_volume *volume)
 {
-	const struct release *release = map_get(&status->census.releases, refresh->head->ns);
+	const struct release *release = map_get(&status->workload.releases, refresh->head->ns);
 	_cleanup_(strv_freep) char **group = NULL;
 
 	for (size_t i = 0; release && !group && i < release->manifest->n_services; i++)
 		if (service_mounts(&release->manifest->services[i], refresh->volume))
-			group = salvage_group(release->manifest, &release->manifest->services[i]);
+			group = copy_ranking_group(release->manifest,
+						   &release->manifest->services[i]);
 	return strv_contains(group, volume->name);
 }
 
 /* Returns the time of the newest standby that the schedule could have made, or 0. */
-static int64_t refreshed_s(const struct census *census, const struct refresh *refresh,
+static int64_t refreshed_s(const struct workload *workload, const struct refresh *refresh,
 			   const struct head_volume *volume)
 {
 	uint64_t newest_usec = 0;
 
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct standby *standby = &census->standbys[i];
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		const struct standby *standby = &workload->standbys[i];
 		uint64_t usec = 0;
 
 		if (streq(standby->copy->ns, refresh->head->ns) &&
-		    descent_is_standby(volume, standby->copy) &&
+		    ancestry_is_standby(volume, standby->copy) &&
 		    !streq(standby->machine, volume->machine) &&
 		    (!refresh->machine || streq(standby->machine, refresh->machine)) &&
 		    time_parse(standby->copy->capture->taken, &usec) == 0)
@@ -225,17 +226,17 @@ static int64_t refreshed_s(const struct census *census, const struct refresh *re
 }
 
 /* Other problems report a machine of the volume or of its standbys that does not answer. */
-static bool is_observed(const struct census *census, const struct head_volume *volume)
+static bool is_observed(const struct workload *workload, const struct head_volume *volume)
 {
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct response *response = &census->responses[i];
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const struct response *response = &workload->responses[i];
 
 		if (response->contact < CONTACT_FACTS &&
 		    (streq(response->machine, volume->machine) ||
 		     strv_contains(volume->standbys, response->machine)))
 			return false;
 	}
-	return shortfall_response(census, volume->machine);
+	return workload_response(workload, volume->machine);
 }
 
 /* Whether the first run after `since_s` has had its time. */
@@ -258,7 +259,7 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 			  const struct head_volume *volume, struct problem_list *problems)
 {
 	const char *name = refresh->row->name, *ns = refresh->head->ns, *why = NULL;
-	const int64_t taken_s = refreshed_s(&status->census, refresh, volume);
+	const int64_t taken_s = refreshed_s(&status->workload, refresh, volume);
 	_cleanup_free_ char *taken = status_due_text(taken_s);
 	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
@@ -309,7 +310,7 @@ static void stale_problem(const struct status *status, const struct refresh *ref
 	for (size_t i = 0; i < count; i++) {
 		const struct refresh *refresh = &refreshes[i];
 
-		if (refresh->head != head || !is_observed(&status->census, volume))
+		if (refresh->head != head || !is_observed(&status->workload, volume))
 			continue;
 		if (includes(refresh, volume) && !timetable_is_paused(refresh->row)) {
 			if (check_refresh(status, refresh, volume, problems))
@@ -361,7 +362,7 @@ static void covered_problems(const struct status *status, struct problem_list *p
 
 	for (size_t i = 0; row && i < status->snapshot->n_heads; i++) {
 		const struct head *head = status->snapshot->heads[i].head;
-		const struct release *release = map_get(&status->census.releases, head->ns);
+		const struct release *release = map_get(&status->workload.releases, head->ns);
 
 		for (size_t j = 0; j < head->n_volumes; j++) {
 			const struct head_volume *volume = &head->volumes[j];
@@ -369,8 +370,8 @@ static void covered_problems(const struct status *status, struct problem_list *p
 			const enum coverage coverage =
 				coverage_of(&status->timetable, head, release, volume);
 
-			if (!is_observed(&status->census, volume) ||
-			    !refreshed_s(&status->census, &refresh, volume))
+			if (!is_observed(&status->workload, volume) ||
+			    !refreshed_s(&status->workload, &refresh, volume))
 				continue;
 			if (coverage == COVERAGE_WANTED)
 				check_refresh(status, &refresh, volume, problems);

@@ -54,7 +54,7 @@ static struct replicas replicas_of(const struct site *site)
 	for (size_t i = 0; i < site->service->n_slots; i++) {
 		const struct slot *slot = &site->service->slots[i];
 		const struct slot_state state =
-			shortfall_state(&site->status->census, slot->machine, slot->instance);
+			workload_state(&site->status->workload, slot->machine, slot->instance);
 		const uint64_t age_usec =
 			state.last ? status_age_usec(site->status, state.last->since) : 0;
 
@@ -81,7 +81,8 @@ static bool lacks_instances(const struct site *site, const struct replicas *repl
 	if (route_is_held(view) && site->at->head->open)
 		return replicas->unchanged_usec >= HOLD_USEC;
 	return !replicas->ready || list->stale_since ||
-	       route_has_ready_instance(&site->status->census, site->service, list->applied.facts);
+	       route_has_ready_instance(&site->status->workload, site->service,
+					list->applied.facts);
 }
 
 static enum outage outage_on(const struct site *site, const struct replicas *replicas,
@@ -168,7 +169,7 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 		     j++) {
 			const struct slot *slot = &head->services[i].slots[j];
 			const struct slot_state state =
-				shortfall_state(&status->census, slot->machine, slot->instance);
+				workload_state(&status->workload, slot->machine, slot->instance);
 
 			if (streq(slot->deploy, head->deploy))
 				age_usec = MIN2(age_usec, status_age_usec(status, head->at));
@@ -222,7 +223,7 @@ static struct next_step errors_step(const struct site *site, const struct route_
 			      head->ns, site->service->name);
 	} else if (verdict->period.abandoned && site->service->n_slots) {
 		_cleanup_free_ char *scale =
-			shortfall_scale_step(&site->status->census, head, site->service);
+			workload_scale_step(&site->status->workload, head, site->service);
 
 		strbuf_printf(&step, "; if the service is overloaded, %s", scale);
 	}
@@ -265,13 +266,13 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
  */
 static void advise_scaling(const struct site *site, struct problem_list *problems)
 {
-	const struct census *census = &site->status->census;
+	const struct workload *workload = &site->status->workload;
 	const struct head *head = site->at->head;
 	_cleanup_free_ char *scale = NULL;
 
 	if (!route_is_slow(&site->status->traffic, head->ns, site->route))
 		return;
-	scale = shortfall_scale_step(census, head, site->service);
+	scale = workload_scale_step(workload, head, site->service);
 	for (size_t i = 0; i < problems->n_problems; i++) {
 		struct problem *problem = &problems->problems[i];
 		const struct head_service *service = NULL;
@@ -280,8 +281,8 @@ static void advise_scaling(const struct site *site, struct problem_list *problem
 		if (problem_kind_of(problem) == PROBLEM_INSTANCE_NOT_READY)
 			slot = head_instance(head, problem->object, &service);
 		if (slot && service == site->service &&
-		    shortfall_is_slow(
-			    shortfall_state(census, slot->machine, slot->instance).last)) {
+		    workload_is_slow(
+			    workload_state(workload, slot->machine, slot->instance).last)) {
 			free(problem->next);
 			problem->next = xasprintf("the service answers, but too slowly; %s", scale);
 		}

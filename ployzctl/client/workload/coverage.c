@@ -48,7 +48,7 @@ enum coverage coverage_of(const struct timetable *timetable, const struct head *
 		return COVERAGE_SHARED;
 	if (coverage_schedule(timetable, head->ns, volume->name))
 		return COVERAGE_SCHEDULED;
-	group = salvage_group(manifest, service);
+	group = copy_ranking_group(manifest, service);
 	for (size_t i = 0; i < manifest->n_volumes; i++) {
 		const struct volume *spec = &manifest->volumes[i];
 

@@ -6,40 +6,40 @@
 
 #define RECENT_USEC (30 * 1000000ULL)
 
-const struct head_volume *shortfall_record(const struct census *census,
+const struct head_volume *readiness_record(const struct workload *workload,
 					   const struct volume_copy *copy)
 {
-	const struct snapshot_head *at = snapshot_head(census->snapshot, copy->ns);
+	const struct snapshot_head *at = snapshot_head(workload->snapshot, copy->ns);
 
 	return at ? head_volume(at->head, copy->volume, NULL) : NULL;
 }
 
-const struct standby *shortfall_standby(const struct census *census, const char *ns,
+const struct standby *readiness_standby(const struct workload *workload, const char *ns,
 					const struct head_volume *volume)
 {
 	const struct standby *found = NULL;
 
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct standby *standby = &census->standbys[i];
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		const struct standby *standby = &workload->standbys[i];
 		const struct volume_copy *copy = standby->copy;
 
-		if (streq(copy->ns, ns) && descent_is_standby(volume, copy) &&
+		if (streq(copy->ns, ns) && ancestry_is_standby(volume, copy) &&
 		    !streq(standby->machine, volume->machine) &&
-		    (!found || descent_is_newer(copy, found->copy)))
+		    (!found || ancestry_is_newer(copy, found->copy)))
 			found = standby;
 	}
 	return found;
 }
 
-char **shortfall_standby_images(const struct census *census, const char *machine)
+char **readiness_standby_images(const struct workload *workload, const char *machine)
 {
 	char **images = NULL;
 
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
-		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_services; j++)
-			if (descent_needs_image(head, &head->services[j], machine))
+		for (size_t j = 0; workload_covers(workload, head->ns) && j < head->n_services; j++)
+			if (ancestry_needs_image(head, &head->services[j], machine))
 				strv_push_unique(&images, xstrdup(head->services[j].digest));
 	}
 	return images;
@@ -52,19 +52,20 @@ static bool is_silent(const struct response *response)
 	return response->contact == CONTACT_SILENT || response->contact == CONTACT_NO_ENGINE;
 }
 
-static void check_machines(const struct census *census, const struct head *head,
+static void check_machines(const struct workload *workload, const struct head *head,
 			   const struct head_volume *volume, struct problem_list *problems)
 {
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const char *machine = census->responses[i].machine;
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const char *machine = workload->responses[i].machine;
 
-		if (!is_silent(&census->responses[i]) || !strv_contains(volume->standbys, machine))
+		if (!is_silent(&workload->responses[i]) ||
+		    !strv_contains(volume->standbys, machine))
 			continue;
 		problem_add(problems, PROBLEM_STANDBY_UNREACHABLE,
 			    OBJECT_OF(head->ns, volume->name, machine),
 			    next_step_new("%s, or run `ployzctl volume standby %s/%s --on "
 					  "MACHINE` for another machine",
-					  census->responses[i].presence == PRESENCE_SILENT
+					  workload->responses[i].presence == PRESENCE_SILENT
 						  ? "restore the requests to it"
 						  : "start it",
 					  head->ns, volume->name),
@@ -74,12 +75,12 @@ static void check_machines(const struct census *census, const struct head *head,
 	}
 }
 
-static bool lacks_image(const struct census *census, const char *machine, const char *digest)
+static bool lacks_image(const struct workload *workload, const char *machine, const char *digest)
 {
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct agent_listed *listed = census->responses[i].listed;
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const struct agent_listed *listed = workload->responses[i].listed;
 
-		if (!listed || !streq(census->responses[i].machine, machine))
+		if (!listed || !streq(workload->responses[i].machine, machine))
 			continue;
 		for (size_t j = 0; j < listed->n_images; j++)
 			if (streq(listed->images[j].image, digest))
@@ -88,15 +89,15 @@ static bool lacks_image(const struct census *census, const char *machine, const 
 	return false;
 }
 
-static void check_images(const struct census *census, const struct head *head,
+static void check_images(const struct workload *workload, const struct head *head,
 			 const struct head_volume *volume, const char *machine,
 			 struct problem_list *problems)
 {
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
 
-		if (descent_needs_image(head, service, machine) == volume &&
-		    lacks_image(census, machine, service->digest))
+		if (ancestry_needs_image(head, service, machine) == volume &&
+		    lacks_image(workload, machine, service->digest))
 			problem_add(problems, PROBLEM_STANDBY_LACKS_IMAGE,
 				    OBJECT_OF(head->ns, service->name, machine),
 				    next_step_new("run `ployzctl volume standby %s/%s --on %s`",
@@ -107,42 +108,42 @@ static void check_images(const struct census *census, const struct head *head,
 	}
 }
 
-static void check_descent(const struct head_volume *volume, const struct standby *standby,
-			  struct problem_list *problems)
+static void check_ancestry(const struct head_volume *volume, const struct standby *standby,
+			   struct problem_list *problems)
 {
 	const struct volume_copy *copy = standby->copy;
-	enum descent descent = descent_of(volume, copy);
-	_cleanup_free_ char *step = descent_snapshot_step(copy, standby->machine);
+	enum ancestry ancestry = ancestry_of(volume, copy);
+	_cleanup_free_ char *step = ancestry_snapshot_step(copy, standby->machine);
 
-	if (descent != DESCENT_ANCESTOR)
+	if (ancestry != ANCESTRY_ANCESTOR)
 		problem_add(problems, PROBLEM_STANDBY_UNRELATED,
 			    OBJECT_OF(copy->ns, copy->volume, standby->machine),
 			    next_step_new("%s", step), "a standby of volume %s/%s on machine %s %s",
-			    copy->ns, copy->volume, standby->machine, descent_text(descent));
+			    copy->ns, copy->volume, standby->machine, ancestry_text(ancestry));
 }
 
 /* Returns a member whose standbys are not known, or NULL. */
-static const struct response *unobserved(const struct census *census)
+static const struct response *unobserved(const struct workload *workload)
 {
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (census->responses[i].contact < CONTACT_FACTS)
-			return &census->responses[i];
+	for (size_t i = 0; i < workload->n_responses; i++)
+		if (workload->responses[i].contact < CONTACT_FACTS)
+			return &workload->responses[i];
 	return NULL;
 }
 
 /* The record lacks the machine of a standby that an earlier version has made. */
-static void check_guarded(const struct census *census, const struct head *head,
+static void check_guarded(const struct workload *workload, const struct head *head,
 			  const struct head_volume *volume, struct problem_list *problems)
 {
-	const struct response *response = unobserved(census);
+	const struct response *response = unobserved(workload);
 	const char *ns = head->ns;
 
-	check_machines(census, head, volume, problems);
-	if (shortfall_standby(census, ns, volume))
+	check_machines(workload, head, volume, problems);
+	if (readiness_standby(workload, ns, volume))
 		return;
 	/* That schedule makes a standby again when there is a second machine. */
-	if (census->n_responses == 1 && census->timetable &&
-	    coverage_schedule(census->timetable, NULL, NULL))
+	if (workload->n_responses == 1 && workload->timetable &&
+	    coverage_schedule(workload->timetable, NULL, NULL))
 		return;
 	if (!response)
 		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
@@ -165,9 +166,9 @@ static void check_ahead(const struct head_volume *volume, const struct standby *
 {
 	const struct volume_copy *copy = marked->copy;
 	_cleanup_free_ char *step =
-		descent_ahead_step(copy->ns, volume, marked->machine, copy->generation);
+		ancestry_ahead_step(copy->ns, volume, marked->machine, copy->generation);
 
-	if (descent_has_succeeded(volume, copy))
+	if (ancestry_has_succeeded(volume, copy))
 		problem_add(problems, PROBLEM_VOLUME_BEHIND,
 			    OBJECT_OF(copy->ns, copy->volume, marked->machine),
 			    next_step_new("%s", step),
@@ -177,39 +178,39 @@ static void check_ahead(const struct head_volume *volume, const struct standby *
 }
 
 /* An open deploy may be changing the copies. */
-static void check_copy(const struct census *census, const struct standby *standby,
+static void check_copy(const struct workload *workload, const struct standby *standby,
 		       struct problem_list *problems)
 {
 	const struct volume_copy *copy = standby->copy;
-	const struct head_volume *volume = shortfall_record(census, copy);
-	const struct head *head = volume ? snapshot_head(census->snapshot, copy->ns)->head : NULL;
+	const struct head_volume *volume = readiness_record(workload, copy);
+	const struct head *head = volume ? snapshot_head(workload->snapshot, copy->ns)->head : NULL;
 
 	if (!volume || head->open || volume->mode == VOLUME_SHARED)
 		return;
 	/* A volume that was shared has a record for each machine. */
 	if (head_volume(head, copy->volume, standby->machine))
 		volume = head_volume(head, copy->volume, standby->machine);
-	if (copy->capture && !descent_is_standby(volume, copy))
-		check_descent(volume, standby, problems);
+	if (copy->capture && !ancestry_is_standby(volume, copy))
+		check_ancestry(volume, standby, problems);
 	else if (copy->capture)
-		check_images(census, head, volume, standby->machine, problems);
+		check_images(workload, head, volume, standby->machine, problems);
 	else if (!streq(volume->machine, standby->machine) ||
 		 volume->generation != copy->generation)
 		check_ahead(volume, standby, problems);
 	else if (copy->guarded)
-		check_guarded(census, head, volume, problems);
+		check_guarded(workload, head, volume, problems);
 }
 
 /* Returns the volume's copy with its marks, or NULL if it has no mark of any kind. */
-static const struct volume_copy *marked_copy(const struct census *census, const char *ns,
+static const struct volume_copy *marked_copy(const struct workload *workload, const char *ns,
 					     const struct head_volume *volume)
 {
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct volume_copy *copy = census->standbys[i].copy;
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		const struct volume_copy *copy = workload->standbys[i].copy;
 
 		if (copy->generation == volume->generation && streq(copy->ns, ns) &&
 		    streq(copy->volume, volume->name) &&
-		    streq(census->standbys[i].machine, volume->machine))
+		    streq(workload->standbys[i].machine, volume->machine))
 			return copy;
 	}
 	return NULL;
@@ -225,44 +226,44 @@ static bool has_ended(const struct head *head, int64_t epoch, uint64_t taken_use
 }
 
 /* A missing copy has no marks either, and an older agentd reports none. */
-static bool shows_marks(const struct census *census, const char *ns,
+static bool shows_marks(const struct workload *workload, const char *ns,
 			const struct head_volume *volume)
 {
-	const struct response *response = shortfall_response(census, volume->machine);
+	const struct response *response = workload_response(workload, volume->machine);
 	const struct machine_facts *facts =
-		snapshot_machine_facts(census->snapshot, volume->machine);
+		snapshot_machine_facts(workload->snapshot, volume->machine);
 
 	if (response && response->copies &&
 	    !volume_copy_is_complete(
 		    volume_listed_find(response->copies, ns, volume->name, volume->generation)))
 		return false;
-	return strv_contains(census->reporters, volume->machine) && facts &&
+	return strv_contains(workload->reporters, volume->machine) && facts &&
 	       strv_contains(facts->features, feature_name(FEATURE_FAILOVER));
 }
 
-static void check_rewind(const struct census *census, const struct head *head,
+static void check_rewind(const struct workload *workload, const struct head *head,
 			 const struct head_volume *volume, struct problem_list *problems)
 {
 	const struct volume_copy unmarked = { .ns = head->ns,
 					      .volume = volume->name,
 					      .generation = volume->generation };
-	const struct volume_copy *live = marked_copy(census, head->ns, volume) ?: &unmarked;
-	struct rewind found = { .backup = rewind_lacked_backup(volume, live, census->offsite) };
+	const struct volume_copy *live = marked_copy(workload, head->ns, volume) ?: &unmarked;
+	struct rewind found = { .backup = rewind_lacked_backup(volume, live, workload->offsite) };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (live->state != COPY_LIVE || volume->mode == VOLUME_SHARED ||
-	    !shows_marks(census, head->ns, volume))
+	    !shows_marks(workload, head->ns, volume))
 		return;
 	if (found.backup &&
 	    !has_ended(head, found.backup->epoch, (uint64_t)found.backup->at_s * 1000000))
 		found.backup = NULL;
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct standby *standby = &census->standbys[i];
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		const struct standby *standby = &workload->standbys[i];
 		const struct capture *capture = standby->copy->capture;
 		uint64_t taken_usec = 0;
 
 		if (capture && time_parse(capture->taken, &taken_usec) == 0 &&
-		    has_ended(head, descent_epoch(standby->copy), taken_usec))
+		    has_ended(head, ancestry_epoch(standby->copy), taken_usec))
 			rewind_add(&found, volume, live, standby->machine, standby->copy);
 	}
 	if (rewind_check(&found, head->ns, volume, &failure) < 0)
@@ -270,14 +271,14 @@ static void check_rewind(const struct census *census, const struct head *head,
 				    OBJECT_OF(head->ns, volume->name), &failure);
 }
 
-void shortfall_standbys(const struct census *census, struct problem_list *problems)
+void readiness_standbys(const struct workload *workload, struct problem_list *problems)
 {
-	for (size_t i = 0; i < census->n_standbys; i++)
-		check_copy(census, &census->standbys[i], problems);
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->n_standbys; i++)
+		check_copy(workload, &workload->standbys[i], problems);
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
-		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_volumes; j++)
-			check_rewind(census, head, &head->volumes[j], problems);
+		for (size_t j = 0; workload_covers(workload, head->ns) && j < head->n_volumes; j++)
+			check_rewind(workload, head, &head->volumes[j], problems);
 	}
 }

@@ -1,5 +1,5 @@
-/* Compares what the manifests ask for with what the machines run, and describes each shortfall and
- * its next step (pure). */
+/* Compares what the manifests ask for with what the machines run, and describes each readiness
+ * problem and its next step (pure). */
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/domain.h"
 #include "ployzctl/client/workload/workload.h"
@@ -8,17 +8,17 @@
 
 /* One service of one namespace. */
 struct service_case {
-	const struct census *census;
+	const struct workload *workload;
 	const struct head *head;
 	const struct head_service *service;
 	const struct service *spec; /* NULL: the manifest is not available */
 };
 
-static struct service_case service_of(const struct census *census, const struct head *head,
+static struct service_case service_of(const struct workload *workload, const struct head *head,
 				      const struct head_service *service)
 {
-	return (struct service_case){ census, head, service,
-				      shortfall_spec(census, head, service) };
+	return (struct service_case){ workload, head, service,
+				      workload_spec(workload, head, service) };
 }
 
 /* --- machines */
@@ -28,11 +28,11 @@ static bool is_among(const char *value, char *const *wanted)
 	return !wanted || !*wanted || (value && strv_contains(wanted, value));
 }
 
-static bool has_labels(const struct census *census, const struct member *member,
+static bool has_labels(const struct workload *workload, const struct member *member,
 		       const struct pairs *wanted)
 {
-	const struct machine_facts *facts = snapshot_machine_facts(census->snapshot, member->id);
-	const struct agent_listed *listed = shortfall_response(census, member->id)->listed;
+	const struct machine_facts *facts = snapshot_machine_facts(workload->snapshot, member->id);
+	const struct agent_listed *listed = workload_response(workload, member->id)->listed;
 	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
 
 	for (size_t i = 0; i < wanted->count; i++) {
@@ -46,7 +46,7 @@ static bool has_labels(const struct census *census, const struct member *member,
 	return true;
 }
 
-bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name)
+bool readiness_region_is_closed(const struct snapshot *snapshot, const char *name)
 {
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, name))
@@ -60,15 +60,15 @@ static bool is_eligible(const struct service_case *s, const struct response *res
 {
 	static const struct placement anywhere;
 	const struct placement *placement = s->spec ? &s->spec->placement : &anywhere;
-	const struct member *member = snapshot_member(s->census->snapshot, response->machine);
+	const struct member *member = snapshot_member(s->workload->snapshot, response->machine);
 
 	return response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
-	       !shortfall_region_is_closed(s->census->snapshot, member->region) &&
+	       !readiness_region_is_closed(s->workload->snapshot, member->region) &&
 	       (is_among(member->id, placement->machines) ||
 		is_among(member_name(member), placement->machines)) &&
 	       is_among(member->region, placement->regions) &&
 	       is_among(member->zone, placement->zones) &&
-	       has_labels(s->census, member, &placement->labels);
+	       has_labels(s->workload, member, &placement->labels);
 }
 
 static size_t slots_on(const struct head_service *service, const char *machine)
@@ -83,9 +83,9 @@ static size_t slots_on(const struct head_service *service, const char *machine)
 /* Whether the service could run on a machine other than `machine`. */
 static bool has_alternative(const struct service_case *s, const char *machine)
 {
-	for (size_t i = 0; i < s->census->n_responses; i++)
-		if (!streq(s->census->responses[i].machine, machine) &&
-		    is_eligible(s, &s->census->responses[i]))
+	for (size_t i = 0; i < s->workload->n_responses; i++)
+		if (!streq(s->workload->responses[i].machine, machine) &&
+		    is_eligible(s, &s->workload->responses[i]))
 			return true;
 	return false;
 }
@@ -108,12 +108,12 @@ static const struct head_volume *mounted_volume(const struct service_case *s, bo
 
 /* Whether no member holds the volume's data, so that no deploy can mount the volume. Beside a
  * committed volume, an uncommitted one lacks the data. */
-static bool is_lost(const struct census *census, const struct head *head, const char *name)
+static bool is_lost(const struct workload *workload, const struct head *head, const char *name)
 {
 	const struct head_volume *first = head_volume(head, name, NULL), *volume;
 
 	for (size_t i = 0; first && (volume = head_volume_at(head, i)); i++)
-		if (streq(volume->name, name) && shortfall_response(census, volume->machine) &&
+		if (streq(volume->name, name) && workload_response(workload, volume->machine) &&
 		    (first->uncommitted || !volume->uncommitted))
 			return false;
 	return first && first->mode != VOLUME_SHARED;
@@ -126,22 +126,22 @@ static bool mounts(const struct service *spec, const char *volume)
 
 static char *continuation(const struct service_case *s, const struct head_volume *volume)
 {
-	return shortfall_offer(s->census, s->head, volume, NULL);
+	return lost_volumes_offer(s->workload, s->head, volume, NULL);
 }
 
-static void add_lost_volume(const struct census *census, const struct head *head,
+static void add_lost_volume(const struct workload *workload, const struct head *head,
 			    const struct head_volume *volume, struct problem_list *problems)
 {
 	_cleanup_(strbuf_clear) struct strbuf users = STRBUF_INIT;
 	bool complete;
-	_cleanup_free_ char *offer = shortfall_offer(census, head, volume, &complete);
+	_cleanup_free_ char *offer = lost_volumes_offer(workload, head, volume, &complete);
 
 	for (size_t i = 0; i < head->n_services; i++)
-		if (mounts(service_of(census, head, &head->services[i]).spec, volume->name))
+		if (mounts(service_of(workload, head, &head->services[i]).spec, volume->name))
 			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
 				      head->services[i].name);
 	if (!offer && !complete)
-		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
+		offer = xasprintf(NEXT_SHOW_COPIES, head->ns, volume->name);
 	if (offer) {
 		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
 			    next_step_new("%s", offer),
@@ -166,7 +166,7 @@ static const struct head_volume *lost_mount(const struct service_case *s)
 	const struct head_volume *volume;
 
 	for (size_t i = 0; (volume = head_volume_at(s->head, i)); i++)
-		if (mounts(s->spec, volume->name) && is_lost(s->census, s->head, volume->name))
+		if (mounts(s->spec, volume->name) && is_lost(s->workload, s->head, volume->name))
 			return volume;
 	return NULL;
 }
@@ -176,7 +176,7 @@ static const struct head_volume *missing_mount(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->head->n_volumes; i++) {
 		const struct head_volume *volume = &s->head->volumes[i];
-		const struct response *response = shortfall_response(s->census, volume->machine);
+		const struct response *response = workload_response(s->workload, volume->machine);
 
 		if (mounts(s->spec, volume->name) && volume->mode != VOLUME_SHARED && response &&
 		    response->copies && !s->head->open &&
@@ -204,7 +204,7 @@ static char *unobserved_step(const struct service_case *s, const struct response
 			: xasprintf("start machine %s or its agentd", machine);
 	_cleanup_free_ char *standby = volume ? continuation(s, volume) : NULL;
 
-	if (strv_contains(s->census->narrow, machine))
+	if (strv_contains(s->workload->narrow, machine))
 		return xasprintf("correct the MTU of the path to machine %s first", machine);
 	if (response->presence == PRESENCE_SILENT)
 		return xasprintf("restore the requests to machine %s first", machine);
@@ -221,13 +221,13 @@ static char *unobserved_step(const struct service_case *s, const struct response
 	if (!has_alternative(s, machine))
 		return steal(start);
 	if (response->presence != PRESENCE_ANSWERS && !is_global(s) &&
-	    snapshot_all_have(s->census->snapshot, FEATURE_FAILOVER))
+	    snapshot_all_have(s->workload->snapshot, FEATURE_FAILOVER))
 		return xasprintf("%s; if it is dead, run `ployzctl failover %s`", start, machine);
 	return xasprintf("%s, or run `ployzctl machine drain %s` to %s the instance", start,
 			 machine, is_global(s) ? "give up" : "replace");
 }
 
-bool shortfall_is_healable(const struct service *service)
+bool readiness_is_healable(const struct service *service)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
 		if (!service->mounts[i].tmpfs &&
@@ -240,22 +240,23 @@ static void add_remedy(const struct service_case *s, const char *machine, struct
 {
 	if (mounted_volume(s, false) || !has_alternative(s, machine))
 		return;
-	if (s->spec && shortfall_is_healable(s->spec) &&
-	    snapshot_all_have(s->census->snapshot, FEATURE_SCHEDULES))
+	if (s->spec && readiness_is_healable(s->spec) &&
+	    snapshot_all_have(s->workload->snapshot, FEATURE_SCHEDULES))
 		ret->heal = true;
 	else
 		ret->drain = true;
 }
 
-struct remedies shortfall_remedies(const struct census *census, const char *machine)
+struct remedies readiness_remedies(const struct workload *workload, const char *machine)
 {
-	struct remedies remedies = { .data = shortfall_offers(census, machine) };
+	struct remedies remedies = { .data = lost_volumes_offers(workload, machine) };
 
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
 		for (size_t j = 0; j < head->n_services; j++) {
-			const struct service_case s = service_of(census, head, &head->services[j]);
+			const struct service_case s =
+				service_of(workload, head, &head->services[j]);
 
 			if (slots_on(s.service, machine))
 				add_remedy(&s, machine, &remedies);
@@ -269,12 +270,12 @@ static bool may_restart(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->service->n_slots; i++) {
 		const struct response *response =
-			shortfall_response(s->census, s->service->slots[i].machine);
+			workload_response(s->workload, s->service->slots[i].machine);
 
 		if (!response || response->contact < CONTACT_FACTS)
 			return false;
 	}
-	return snapshot_all_have(s->census->snapshot, FEATURE_DAILY);
+	return snapshot_all_have(s->workload->snapshot, FEATURE_DAILY);
 }
 
 /* Returns the command that replaces an instance that has ended. Redeploying the revision also does
@@ -301,13 +302,13 @@ static char *unhealthy_step(const struct service_case *s, const struct instance 
 		strbuf_printf(&step,
 			      "; `ready.restart_after` restarts it after %s of failed probes",
 			      limit);
-	} else if (snapshot_all_have(s->census->snapshot, FEATURE_HEALTH) &&
+	} else if (snapshot_all_have(s->workload->snapshot, FEATURE_HEALTH) &&
 		   !(s->spec && s->spec->restart == RESTART_NO)) {
 		strbuf_puts(&step, "; to restart it automatically, set `ready.restart_after` (in a "
 				   "Compose file, `x-ployz: {ready: {restart_after: 1m}}`)");
 	}
-	if (shortfall_is_slow(instance)) {
-		_cleanup_free_ char *scale = shortfall_scale_step(s->census, s->head, s->service);
+	if (workload_is_slow(instance)) {
+		_cleanup_free_ char *scale = workload_scale_step(s->workload, s->head, s->service);
 
 		strbuf_printf(&step, "; if it is only overloaded, %s instead", scale);
 	}
@@ -318,13 +319,13 @@ static char *unhealthy_step(const struct service_case *s, const struct instance 
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
 {
-	const struct response *response = shortfall_response(s->census, slot->machine);
+	const struct response *response = workload_response(s->workload, slot->machine);
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
 	_cleanup_free_ char *command = replacement(s);
 	const struct head_volume *unusable = lost ?: missing_mount(s);
 	char *offer = unusable ? continuation(s, unusable)
-			       : shortfall_offer_removed(s->census, s->head, s->service);
+			       : lost_volumes_offer_removed(s->workload, s->head, s->service);
 
 	if (offer)
 		return offer;
@@ -347,7 +348,7 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 			 !response && is_global(s) ? "give up" : "replace");
 }
 
-/* --- shortfalls */
+/* --- readiness problems */
 
 /* The machines answer after the head was read. Meanwhile the open deploy may have committed, and
  * begun to remove an instance that was ready. */
@@ -383,10 +384,10 @@ static void add_restarting(const struct service_case *s, const struct slot *slot
 static bool check_slot(const struct service_case *s, const struct slot *slot,
 		       struct problem_list *problems)
 {
-	const struct slot_state state = shortfall_state(s->census, slot->machine, slot->instance);
-	const struct response *response = shortfall_response(s->census, slot->machine);
+	const struct slot_state state = workload_state(s->workload, slot->machine, slot->instance);
+	const struct response *response = workload_response(s->workload, slot->machine);
 	const struct instance *fact =
-		snapshot_instance(s->census->snapshot, slot->machine, slot->instance);
+		snapshot_instance(s->workload->snapshot, slot->machine, slot->instance);
 	_cleanup_free_ char *next = NULL;
 	struct problem *problem;
 
@@ -423,13 +424,13 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 static size_t check_global(const struct service_case *s, struct problem_list *problems)
 {
 	_cleanup_free_ char *command =
-		snapshot_all_have(s->census->snapshot, FEATURE_HEALTH)
+		snapshot_all_have(s->workload->snapshot, FEATURE_HEALTH)
 			? xstrdup("`ployzctl heal`")
 			: xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
 	size_t missing = 0;
 
-	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_responses; i++) {
-		const struct response *response = &s->census->responses[i];
+	for (size_t i = 0; !mounted_volume(s, true) && i < s->workload->n_responses; i++) {
+		const struct response *response = &s->workload->responses[i];
 
 		if (!is_eligible(s, response) || slots_on(s->service, response->machine))
 			continue;
@@ -445,12 +446,12 @@ static size_t check_global(const struct service_case *s, struct problem_list *pr
 	return missing;
 }
 
-bool shortfall_lacks_global(const struct census *census, const struct head *head)
+bool readiness_lacks_global(const struct workload *workload, const struct head *head)
 {
 	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
 
 	for (size_t i = 0; i < head->n_services; i++) {
-		const struct service_case s = service_of(census, head, &head->services[i]);
+		const struct service_case s = service_of(workload, head, &head->services[i]);
 
 		if (is_global(&s) && check_global(&s, &discarded))
 			return true;
@@ -458,11 +459,11 @@ bool shortfall_lacks_global(const struct census *census, const struct head *head
 	return false;
 }
 
-struct tally shortfall_service(const struct census *census, const struct head *head,
+struct tally readiness_service(const struct workload *workload, const struct head *head,
 			       const struct head_service *service, struct problem_list *problems)
 {
 	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
-	const struct service_case s = service_of(census, head, service);
+	const struct service_case s = service_of(workload, head, service);
 	struct tally tally = { .wanted = service->n_slots };
 
 	if (!problems)
@@ -482,7 +483,7 @@ struct tally shortfall_service(const struct census *census, const struct head *h
 	return tally;
 }
 
-struct tally shortfall_namespace(const struct census *census, const struct head *head,
+struct tally readiness_namespace(const struct workload *workload, const struct head *head,
 				 struct problem_list *problems)
 {
 	const struct head_volume *volume;
@@ -490,10 +491,11 @@ struct tally shortfall_namespace(const struct census *census, const struct head 
 
 	for (size_t i = 0; problems && (volume = head_volume_at(head, i)); i++)
 		if (volume == head_volume(head, volume->name, NULL) &&
-		    is_lost(census, head, volume->name))
-			add_lost_volume(census, head, volume, problems);
+		    is_lost(workload, head, volume->name))
+			add_lost_volume(workload, head, volume, problems);
 	for (size_t i = 0; i < head->n_services; i++) {
-		struct tally tally = shortfall_service(census, head, &head->services[i], problems);
+		struct tally tally =
+			readiness_service(workload, head, &head->services[i], problems);
 
 		sum.ready += tally.ready;
 		sum.wanted += tally.wanted;
@@ -501,13 +503,13 @@ struct tally shortfall_namespace(const struct census *census, const struct head 
 	return sum;
 }
 
-void shortfall_problems(const struct census *census, struct problem_list *problems)
+void readiness_problems(const struct workload *workload, struct problem_list *problems)
 {
-	problem_list_extend(problems, &census->unread);
-	for (size_t i = 0; i < census->snapshot->n_heads; i++)
-		if (shortfall_covers(census, census->snapshot->heads[i].head->ns))
-			shortfall_namespace(census, census->snapshot->heads[i].head, problems);
-	shortfall_standbys(census, problems);
+	problem_list_extend(problems, &workload->unread);
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++)
+		if (workload_covers(workload, workload->snapshot->heads[i].head->ns))
+			readiness_namespace(workload, workload->snapshot->heads[i].head, problems);
+	readiness_standbys(workload, problems);
 }
 
 /* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */
@@ -515,7 +517,7 @@ static void check_crowding(const struct service_case *s, struct problem_list *no
 {
 	const struct head_service *service = s->service;
 	const char *machine = service->n_slots > 1 ? service->slots[0].machine : NULL;
-	const struct response *response = machine ? shortfall_response(s->census, machine) : NULL;
+	const struct response *response = machine ? workload_response(s->workload, machine) : NULL;
 
 	if (response && response->contact >= CONTACT_FACTS && s->spec &&
 	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
@@ -540,7 +542,7 @@ static size_t load_of(const struct snapshot *snapshot, const char *machine)
 /* Whether one move within a region would spread the service better, or else the load. */
 static bool is_emptier(const struct service_case *s, const char *to, const char *from)
 {
-	const struct snapshot *snapshot = s->census->snapshot;
+	const struct snapshot *snapshot = s->workload->snapshot;
 	const struct member *source = snapshot_member(snapshot, from);
 	const size_t there = slots_on(s->service, to) + 1, here = slots_on(s->service, from);
 
@@ -552,11 +554,11 @@ static bool is_emptier(const struct service_case *s, const char *to, const char 
 
 static void check_healed(const struct service_case *s, struct problem_list *notes)
 {
-	if (!streq(s->head->verb, "heal") || !s->spec || !shortfall_is_healable(s->spec))
+	if (!streq(s->head->verb, "heal") || !s->spec || !readiness_is_healable(s->spec))
 		return;
 	for (size_t i = 0; i < s->service->n_slots; i++)
-		for (size_t j = 0; j < s->census->n_responses; j++) {
-			const struct response *response = &s->census->responses[j];
+		for (size_t j = 0; j < s->workload->n_responses; j++) {
+			const struct response *response = &s->workload->responses[j];
 			const struct slot *slot = &s->service->slots[i];
 
 			if (!streq(slot->deploy, s->head->deploy) || !is_eligible(s, response) ||
@@ -573,13 +575,14 @@ static void check_healed(const struct service_case *s, struct problem_list *note
 		}
 }
 
-void shortfall_crowding(const struct census *census, struct problem_list *notes)
+void readiness_crowding(const struct workload *workload, struct problem_list *notes)
 {
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
 		for (size_t j = 0; j < head->n_services; j++) {
-			const struct service_case s = service_of(census, head, &head->services[j]);
+			const struct service_case s =
+				service_of(workload, head, &head->services[j]);
 
 			check_crowding(&s, notes);
 			check_healed(&s, notes);
@@ -587,10 +590,10 @@ void shortfall_crowding(const struct census *census, struct problem_list *notes)
 	}
 }
 
-void shortfall_json(const struct census *census, const struct head *head, json_t *list)
+void readiness_json(const struct workload *workload, const struct head *head, json_t *list)
 {
 	for (size_t i = 0; i < head->n_services; i++) {
-		struct tally tally = shortfall_service(census, head, &head->services[i], NULL);
+		struct tally tally = readiness_service(workload, head, &head->services[i], NULL);
 
 		json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:I}", "namespace", head->ns,
 						      "service", head->services[i].name, "ready",
@@ -599,14 +602,14 @@ void shortfall_json(const struct census *census, const struct head *head, json_t
 	}
 }
 
-void shortfall_annotate(const struct census *census, const struct head *head, json_t *json)
+void readiness_annotate(const struct workload *workload, const struct head *head, json_t *json)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 	json_t *list = json_array();
 
-	shortfall_json(census, head, list);
+	readiness_json(workload, head, list);
 	json_object_set_new(json, "readiness", list);
-	problem_list_extend(&problems, &census->unread);
-	shortfall_namespace(census, head, &problems);
+	problem_list_extend(&problems, &workload->unread);
+	readiness_namespace(workload, head, &problems);
 	json_object_update_new(json, codec_encode(&problem_list_schema, &problems));
 }

@@ -1,18 +1,18 @@
-/* Looks up what a census knows about a machine or an instance (pure). */
+/* Looks up a machine or an instance in a gathered workload (pure). */
 #include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/rules/fallback.h"
 
-bool shortfall_covers(const struct census *census, const char *ns)
+bool workload_covers(const struct workload *workload, const char *ns)
 {
-	return !census->ns || streq(census->ns, ns);
+	return !workload->ns || streq(workload->ns, ns);
 }
 
-const struct response *shortfall_response(const struct census *census, const char *machine)
+const struct response *workload_response(const struct workload *workload, const char *machine)
 {
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (streq(census->responses[i].machine, machine))
-			return &census->responses[i];
+	for (size_t i = 0; i < workload->n_responses; i++)
+		if (streq(workload->responses[i].machine, machine))
+			return &workload->responses[i];
 	return NULL;
 }
 
@@ -42,16 +42,16 @@ static struct slot_state gone(const char *reason)
 				    .ended = true };
 }
 
-struct slot_state shortfall_state(const struct census *census, const char *machine,
-				  const char *instance)
+struct slot_state workload_state(const struct workload *workload, const char *machine,
+				 const char *instance)
 {
 	static const char *const reasons[] = {
 		[CONTACT_SILENT] = "its machine's agentd does not answer",
 		[CONTACT_CUT_OFF] = "its machine cannot be asked without the store",
 		[CONTACT_NO_ENGINE] = "its machine's container engine does not answer",
 	};
-	const struct response *response = shortfall_response(census, machine);
-	const struct instance *fact = snapshot_instance(census->snapshot, machine, instance);
+	const struct response *response = workload_response(workload, machine);
+	const struct instance *fact = snapshot_instance(workload->snapshot, machine, instance);
 	const struct instance *seen =
 		response && response->listed ? listed_instance(response->listed, instance) : NULL;
 
@@ -70,27 +70,27 @@ struct slot_state shortfall_state(const struct census *census, const char *machi
 	return gone("its container no longer exists");
 }
 
-const struct service *shortfall_spec(const struct census *census, const struct head *head,
-				     const struct head_service *service)
+const struct service *workload_spec(const struct workload *workload, const struct head *head,
+				    const struct head_service *service)
 {
-	const struct release *release = map_get(&census->releases, head->ns);
+	const struct release *release = map_get(&workload->releases, head->ns);
 
 	return release && release->manifest ? manifest_service(release->manifest, service->name)
 					    : NULL;
 }
 
 /* The second text is that of curl and wget with a time limit of their own. */
-bool shortfall_is_slow(const struct instance *instance)
+bool workload_is_slow(const struct instance *instance)
 {
 	return instance && instance->unhealthy && instance->reason &&
 	       (strstr(instance->reason, REASON_NO_ANSWER) ||
 		strstr(instance->reason, "timed out"));
 }
 
-char *shortfall_scale_step(const struct census *census, const struct head *head,
-			   const struct head_service *service)
+char *workload_scale_step(const struct workload *workload, const struct head *head,
+			  const struct head_service *service)
 {
-	const struct service *spec = shortfall_spec(census, head, service);
+	const struct service *spec = workload_spec(workload, head, service);
 	bool fixed = spec &&
 		     (spec->replicas == REPLICAS_GLOBAL || spec->n_publish || spec->host_network);
 

@@ -1,4 +1,4 @@
-/* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
+/* Gathers the workload: asks each agentd for its instances, and reads the committed manifests. */
 #include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/recovery/offsite.h"
@@ -7,21 +7,21 @@
 
 /* An engine that hangs also delays the list. Unless leftovers are wanted, the facts can replace it,
  * so most of the time is kept for the status. */
-static uint64_t list_usec(const struct census *census)
+static uint64_t list_usec(const struct workload *workload)
 {
-	return census->leftovers ? census->wait_usec : census->wait_usec / 3;
+	return workload->leftovers ? workload->wait_usec : workload->wait_usec / 3;
 }
 
 /* An agentd that has not reached the store knows only which containers run. The stored facts have
  * the rest, but they are from before its start. */
-static void take_unadopted(const struct census *census, const char *machine,
+static void take_unadopted(const struct workload *workload, const char *machine,
 			   struct agent_listed *listed)
 {
 	listed->engine = true;
 	for (size_t i = 0; i < listed->n_instances; i++) {
 		struct instance *instance = &listed->instances[i];
 		const struct instance *fact =
-			snapshot_instance(census->snapshot, machine, instance->id);
+			snapshot_instance(workload->snapshot, machine, instance->id);
 		const bool runs = instance->state == INSTANCE_STARTING;
 
 		if (!fact)
@@ -41,14 +41,14 @@ static void take_unadopted(const struct census *census, const char *machine,
 }
 
 /* Returns whether agentd's status may show more. */
-static bool take_list(const struct census *census, struct response *response,
+static bool take_list(const struct workload *workload, struct response *response,
 		      struct machine_answer *answer)
 {
 	const struct agent_listed *listed = answer->value;
 	const struct failure *failure = &answer->failure;
 
 	if (listed && listed->unadopted)
-		take_unadopted(census, response->machine, answer->value);
+		take_unadopted(workload, response->machine, answer->value);
 	if (listed && listed->engine) {
 		response->contact = CONTACT_LISTED;
 		response->listed = steal(answer->value);
@@ -57,7 +57,7 @@ static bool take_list(const struct census *census, struct response *response,
 		response->error = xstrdup(listed->engine_error ? listed->engine_error
 							       : "its engine does not answer");
 	} else if (failure->code == FAILURE_UNREACHABLE &&
-		   snapshot_is_cut_off(census->ctl, census->snapshot, response->machine)) {
+		   snapshot_is_cut_off(workload->ctl, workload->snapshot, response->machine)) {
 		response->contact = CONTACT_CUT_OFF;
 		response->error = xstrdup("the store is unreachable");
 	} else {
@@ -68,10 +68,10 @@ static bool take_list(const struct census *census, struct response *response,
 	return false;
 }
 
-static struct response *response_to(const struct census *census,
+static struct response *response_to(const struct workload *workload,
 				    const struct machine_answer *answer)
 {
-	struct response *response = census->responses;
+	struct response *response = workload->responses;
 
 	while (!streq(response->machine, answer->machine))
 		response++;
@@ -79,18 +79,18 @@ static struct response *response_to(const struct census *census,
 }
 
 /* The status shows whether agentd and its engine run. Unlike the list, it needs no operator. */
-static int take_lists(struct census *census)
+static int take_lists(struct workload *workload)
 {
-	const uint64_t status_usec = MAX2(census->wait_usec - list_usec(census), GATHER_USEC);
+	const uint64_t status_usec = MAX2(workload->wait_usec - list_usec(workload), GATHER_USEC);
 	_cleanup_(answers_clear) struct answers statuses = { 0 };
 
-	if (await_answers(census->ctl, &census->lists) < 0)
+	if (await_answers(workload->ctl, &workload->lists) < 0)
 		return -EINTR;
-	for (size_t i = 0; i < census->lists.count; i++)
-		if (take_list(census, &census->responses[i], &census->lists.items[i]))
-			answers_ask_status(census->ctl, &statuses, census->responses[i].machine,
+	for (size_t i = 0; i < workload->lists.count; i++)
+		if (take_list(workload, &workload->responses[i], &workload->lists.items[i]))
+			answers_ask_status(workload->ctl, &statuses, workload->responses[i].machine,
 					   "agentd", status_usec);
-	if (await_answers(census->ctl, &statuses) < 0)
+	if (await_answers(workload->ctl, &statuses) < 0)
 		return -EINTR;
 	for (size_t i = 0; i < statuses.count; i++) {
 		const json_t *engine = json_object_get(statuses.items[i].status, "engine");
@@ -100,7 +100,7 @@ static int take_lists(struct census *census)
 		    json_is_false(json_object_get(statuses.items[i].status, "adopted")))
 			continue;
 		if (engine)
-			response_to(census, &statuses.items[i])->contact =
+			response_to(workload, &statuses.items[i])->contact =
 				json_is_true(json_object_get(engine, "reachable"))
 					? CONTACT_FACTS
 					: CONTACT_NO_ENGINE;
@@ -108,38 +108,39 @@ static int take_lists(struct census *census)
 	return 0;
 }
 
-static bool has_services(const struct census *census)
+static bool has_services(const struct workload *workload)
 {
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
-		if (head->n_services && shortfall_covers(census, head->ns))
+		if (head->n_services && workload_covers(workload, head->ns))
 			return true;
 	}
 	return false;
 }
 
-static void ask_machines(struct census *census)
+static void ask_machines(struct workload *workload)
 {
-	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
-	bool needed = census->leftovers || has_services(census);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(workload->snapshot);
+	bool needed = workload->leftovers || has_services(workload);
 
 	for (size_t i = 0; machines && machines[i]; i++) {
-		_cleanup_(strv_freep) char **images = shortfall_standby_images(census, machines[i]);
-		const struct agent_list request = { .command = { .ns = (char *)census->ns },
+		_cleanup_(strv_freep) char **images =
+			readiness_standby_images(workload, machines[i]);
+		const struct agent_list request = { .command = { .ns = (char *)workload->ns },
 						    .images = images };
 
-		*array_add(census->responses, census->n_responses) =
+		*array_add(workload->responses, workload->n_responses) =
 			(struct response){ .machine = xstrdup(machines[i]) };
 		if (needed)
-			answers_ask(census->ctl, &census->lists, SUBJECT_AGENT_LIST, machines[i],
-				    &request, list_usec(census));
+			answers_ask(workload->ctl, &workload->lists, SUBJECT_AGENT_LIST,
+				    machines[i], &request, list_usec(workload));
 	}
 }
 
 /* --- manifests */
 
-static void take_release(struct census *census, const struct head *head,
+static void take_release(struct workload *workload, const struct head *head,
 			 const struct stream_entry *entry)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -148,54 +149,55 @@ static void take_release(struct census *census, const struct head *head,
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
 			&failure) < 0)
 		problem_add(
-			&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifest", head->ns),
+			&workload->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifest", head->ns),
 			next_step_new("deploy the namespace again"),
 			"cannot check the replicas of namespace %s: this version cannot decode %s",
 			head->ns, failure.path ? failure.path : "its manifest");
 	/* A store that has lost manifests reuses their sequences. */
 	else if (release_is_of(release, head->ns, head->revision))
-		map_put(&census->releases, head->ns, steal(release));
+		map_put(&workload->releases, head->ns, steal(release));
 }
 
-static bool needs_release(const struct census *census, const struct head *head)
+static bool needs_release(const struct workload *workload, const struct head *head)
 {
-	return head->release && head->n_services && shortfall_covers(census, head->ns);
+	return head->release && head->n_services && workload_covers(workload, head->ns);
 }
 
-static void ask_releases(struct census *census)
+static void ask_releases(struct workload *workload)
 {
-	const struct snapshot *snapshot = census->snapshot;
+	const struct snapshot *snapshot = workload->snapshot;
 
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
-		const struct entry_query query = { .domain = snapshot_domain(census->ctl, snapshot),
+		const struct entry_query query = { .domain =
+							   snapshot_domain(workload->ctl, snapshot),
 						   .stream = STREAM_MANIFESTS,
 						   .sequence = (uint64_t)head->release,
-						   .timeout_usec = census->wait_usec };
+						   .timeout_usec = workload->wait_usec };
 
-		if (needs_release(census, head))
-			answers_ask_entry(census->ctl, &census->manifests, &query);
+		if (needs_release(workload, head))
+			answers_ask_entry(workload->ctl, &workload->manifests, &query);
 	}
 }
 
-static int take_releases(struct census *census)
+static int take_releases(struct workload *workload)
 {
-	const struct machine_answer *answer = census->manifests.items;
+	const struct machine_answer *answer = workload->manifests.items;
 
-	if (await_answers(census->ctl, &census->manifests) < 0)
+	if (await_answers(workload->ctl, &workload->manifests) < 0)
 		return -EINTR;
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
-		if (!needs_release(census, head))
+		if (!needs_release(workload, head))
 			continue;
 		if (failure_is_set(&answer->failure))
-			problem_add(&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifests"),
+			problem_add(&workload->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifests"),
 				    next_step_new("run `ployzctl quorum show` to check the store"),
 				    "cannot compare the replicas with the manifests: they cannot "
 				    "be read");
 		else if (answer->entry)
-			take_release(census, head, answer->entry);
+			take_release(workload, head, answer->entry);
 		answer++;
 	}
 	return 0;
@@ -203,10 +205,10 @@ static int take_releases(struct census *census)
 
 /* --- copies of volumes; they are listed last, and only if a volume or a standby may be lost */
 
-static bool has_standby(const struct census *census, const char *machine)
+static bool has_standby(const struct workload *workload, const char *machine)
 {
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
 
 		for (size_t j = 0; j < head->n_volumes; j++)
 			if (strv_contains(head->volumes[j].standbys, machine))
@@ -215,89 +217,90 @@ static bool has_standby(const struct census *census, const char *machine)
 	return false;
 }
 
-static int list_copies(struct census *census)
+static int list_copies(struct workload *workload)
 {
-	const struct volume_list request = { .ns = (char *)census->ns };
+	const struct volume_list request = { .ns = (char *)workload->ns };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
-	const bool all = shortfall_needs_copies(census);
+	const bool all = lost_volumes_need_copies(workload);
 
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct response *response = &census->responses[i];
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const struct response *response = &workload->responses[i];
 
 		if ((!response->error || response->contact == CONTACT_FACTS) &&
-		    (all || (census->verifies_standbys && has_standby(census, response->machine))))
-			answers_ask(census->ctl, &answers, SUBJECT_COPY_LIST, response->machine,
-				    &request, census->wait_usec);
+		    (all ||
+		     (workload->verifies_standbys && has_standby(workload, response->machine))))
+			answers_ask(workload->ctl, &answers, SUBJECT_COPY_LIST, response->machine,
+				    &request, workload->wait_usec);
 	}
 	if (!answers.count)
 		return 0;
-	if (await_answers(census->ctl, &answers) < 0)
+	if (await_answers(workload->ctl, &answers) < 0)
 		return -EINTR;
 	for (size_t i = 0; i < answers.count; i++)
-		response_to(census, &answers.items[i])->copies = steal(answers.items[i].value);
+		response_to(workload, &answers.items[i])->copies = steal(answers.items[i].value);
 	return 0;
 }
 
 /* Without the backups, the steps refer to `volume show`. */
-static int read_offsite(struct census *census)
+static int read_offsite(struct workload *workload)
 {
 	int r = 0;
 
-	if (!census->snapshot->mirror && shortfall_needs_copies(census))
-		r = schedules_read_offsite(census->ctl, &census->owned_offsite, NULL);
-	census->offsite = census->owned_offsite;
-	census->offsite_unknown = census->snapshot->mirror || r < 0;
+	if (!workload->snapshot->mirror && lost_volumes_need_copies(workload))
+		r = schedules_read_offsite(workload->ctl, &workload->owned_offsite, NULL);
+	workload->offsite = workload->owned_offsite;
+	workload->offsite_unknown = workload->snapshot->mirror || r < 0;
 	return r == -EINTR ? r : 0;
 }
 
-/* --- the census */
+/* --- the workload */
 
-void census_begin(struct census *census)
+void workload_begin(struct workload *workload)
 {
-	ask_machines(census);
-	ask_releases(census);
+	ask_machines(workload);
+	ask_releases(workload);
 }
 
-int census_finish(struct census *census)
+int workload_finish(struct workload *workload)
 {
-	return take_lists(census) ?: take_releases(census) ?: list_copies(census);
+	return take_lists(workload) ?: take_releases(workload) ?: list_copies(workload);
 }
 
-int census_take(struct census *census)
+int workload_gather(struct workload *workload)
 {
-	census_begin(census);
-	return census_finish(census) ?: read_offsite(census);
+	workload_begin(workload);
+	return workload_finish(workload) ?: read_offsite(workload);
 }
 
-void census_assume(struct census *census, char *const *up)
+void workload_assume(struct workload *workload, char *const *up)
 {
-	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(workload->snapshot);
 
 	for (char **machine = machines; machine && *machine; machine++)
-		*array_add(census->responses, census->n_responses) = (struct response){
+		*array_add(workload->responses, workload->n_responses) = (struct response){
 			.machine = xstrdup(*machine),
 			.contact = strv_contains(up, *machine) ? CONTACT_FACTS : CONTACT_SILENT,
 		};
 }
 
-int census_read_manifests(struct census *census)
+int workload_read_manifests(struct workload *workload)
 {
-	ask_releases(census);
-	return take_releases(census);
+	ask_releases(workload);
+	return take_releases(workload);
 }
 
-bool census_report(const struct census *census)
+bool workload_report(const struct workload *workload)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 
-	for (size_t i = 0; census->leftovers && i < census->n_responses; i++)
-		if (census->responses[i].error)
+	for (size_t i = 0; workload->leftovers && i < workload->n_responses; i++)
+		if (workload->responses[i].error)
 			problem_add(&problems, PROBLEM_CHECK_FAILED,
-				    OBJECT_OF("instances", census->responses[i].machine),
+				    OBJECT_OF("instances", workload->responses[i].machine),
 				    next_step_new("run `ployzctl doctor`"),
 				    "cannot list the instances of machine %s: %s",
-				    census->responses[i].machine, census->responses[i].error);
-	shortfall_problems(census, &problems);
+				    workload->responses[i].machine, workload->responses[i].error);
+	readiness_problems(workload, &problems);
 	for (size_t i = 0; i < problems.n_problems; i++)
 		session_refuse(FAILURE_NOT_READY, problems.problems[i].next, "%s",
 			       problems.problems[i].what);
@@ -305,11 +308,11 @@ bool census_report(const struct census *census)
 }
 
 /* agentd's status has only its records; its list of copies also asks the engine. */
-static bool is_absent(const struct census *census, const char *machine,
+static bool is_absent(const struct workload *workload, const char *machine,
 		      const struct volume_copy *copy)
 {
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct response *response = &census->responses[i];
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		const struct response *response = &workload->responses[i];
 		const struct volume_copy *listed = NULL;
 
 		if (response->copies && streq(response->machine, machine))
@@ -321,13 +324,13 @@ static bool is_absent(const struct census *census, const char *machine,
 	return false;
 }
 
-void census_add_standbys(struct census *census, const char *machine, const json_t *status)
+void workload_add_standbys(struct workload *workload, const char *machine, const json_t *status)
 {
 	const json_t *json;
 	size_t i;
 
 	if (json_object_get(status, "standbys"))
-		strv_push(&census->reporters, xstrdup(machine));
+		strv_push(&workload->reporters, xstrdup(machine));
 	json_array_foreach (json_object_get(status, "standbys"), i, json) {
 		_cleanup_free_ char *text = json_text(json);
 		_cleanup_(volume_copy_freep) struct volume_copy *copy = NULL;
@@ -335,35 +338,35 @@ void census_add_standbys(struct census *census, const char *machine, const json_
 		if (codec_parse(&volume_copy_schema, text, strlen(text), CODEC_LENIENT,
 				(void **)&copy, NULL) < 0)
 			continue;
-		copy->absent = copy->capture && is_absent(census, machine, copy);
+		copy->absent = copy->capture && is_absent(workload, machine, copy);
 		if (copy->capture ? copy->capture->taken != NULL
 				  : copy->guarded || copy->received || copy->marks)
-			*array_add(census->standbys, census->n_standbys) =
+			*array_add(workload->standbys, workload->n_standbys) =
 				(struct standby){ xstrdup(machine), steal(copy) };
 	}
 }
 
-void census_clear(struct census *census)
+void workload_clear(struct workload *workload)
 {
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		free(census->standbys[i].machine);
-		volume_copy_free(census->standbys[i].copy);
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		free(workload->standbys[i].machine);
+		volume_copy_free(workload->standbys[i].copy);
 	}
-	free(census->standbys);
-	offsite_state_free(census->owned_offsite);
-	strv_free(census->reporters);
-	for (size_t i = 0; i < census->n_responses; i++) {
-		free(census->responses[i].machine);
-		free(census->responses[i].error);
-		agent_listed_free(census->responses[i].listed);
-		volume_listed_free(census->responses[i].copies);
+	free(workload->standbys);
+	offsite_state_free(workload->owned_offsite);
+	strv_free(workload->reporters);
+	for (size_t i = 0; i < workload->n_responses; i++) {
+		free(workload->responses[i].machine);
+		free(workload->responses[i].error);
+		agent_listed_free(workload->responses[i].listed);
+		volume_listed_free(workload->responses[i].copies);
 	}
-	free(census->responses);
-	for (struct map_item *i = NULL; (i = map_next(&census->releases, i));)
+	free(workload->responses);
+	for (struct map_item *i = NULL; (i = map_next(&workload->releases, i));)
 		release_free(i->value);
-	map_clear(&census->releases, NULL);
-	strv_free(steal(census->narrow));
-	problem_list_clear(&census->unread);
-	answers_clear(&census->lists);
-	answers_clear(&census->manifests);
+	map_clear(&workload->releases, NULL);
+	strv_free(steal(workload->narrow));
+	problem_list_clear(&workload->unread);
+	answers_clear(&workload->lists);
+	answers_clear(&workload->manifests);
 }

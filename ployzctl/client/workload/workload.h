@@ -1,7 +1,7 @@
-/* The census: what the committed manifests ask for, and what the machines run now. `status`,
+/* The workload: what the committed manifests ask for, and what the machines run now. `status`,
  * `doctor`, `ps`, `ns ls` and `ns show` share it. */
-#ifndef PLOYZ_PLOYZCTL_CENSUS_H
-#define PLOYZ_PLOYZCTL_CENSUS_H
+#ifndef PLOYZ_PLOYZCTL_WORKLOAD_H
+#define PLOYZ_PLOYZCTL_WORKLOAD_H
 
 #include "lib/model/problem/problem.h"
 #include "ployzctl/core/core.h"
@@ -29,11 +29,11 @@ struct response {
 	struct volume_listed *copies; /* asked for only if a copy may be lost; NULL: not known */
 	enum presence presence;	      /* set only by `status` */
 };
-struct census {
+struct workload {
 	const struct snapshot *snapshot;
 	const char *ns;			   /* NULL: all namespaces */
 	bool leftovers;			   /* instances that no head names are wanted too */
-	bool verifies_standbys;		   /* for census_add_standbys() */
+	bool verifies_standbys;		   /* for workload_add_standbys() */
 	const struct timetable *timetable; /* set only by `status` */
 	struct response *responses;
 	size_t n_responses;
@@ -42,52 +42,53 @@ struct census {
 	struct standby {
 		char *machine;
 		struct volume_copy *copy; /* without a capture: a copy with some mark */
-	} *standbys;			  /* known only from census_add_standbys() */
+	} *standbys;			  /* known only from workload_add_standbys() */
 	size_t n_standbys;
 	char **reporters; /* the machines whose part of `standbys` is known */
 	char **narrow; /* machines behind a path that drops large packets; set only by `status` */
 	const struct offsite_state
-		*offsite; /* this field and the next are those of struct salvage */
+		*offsite; /* this field and the next are those of struct copy_search */
 	bool offsite_unknown;
-	struct offsite_state *owned_offsite; /* `offsite`, if census_take() has read it */
+	struct offsite_state *owned_offsite; /* `offsite`, if workload_gather() has read it */
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;
-	struct answers lists, manifests; /* the requests of census_begin() */
+	struct answers lists, manifests; /* the requests of workload_begin() */
 };
 
-/* --- census.c */
+/* --- workload.c */
 
 /* Asks every member for its instances, and reads the committed manifests. The caller sets
  * `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. Returns 0 or -EINTR. */
-int census_take(struct census *census);
-/* Together like census_take(), but they ask no machine, and trust the facts of the machines `up`.
+int workload_gather(struct workload *workload);
+/* Together like workload_gather(), but they ask no machine, and trust the facts of the machines
+ * `up`.
  */
-void census_assume(struct census *census, char *const *up);
-int census_read_manifests(struct census *census);
-/* The two steps of census_take(); the first only sends requests. */
-void census_begin(struct census *census);
-int census_finish(struct census *census);
+void workload_assume(struct workload *workload, char *const *up);
+int workload_read_manifests(struct workload *workload);
+/* The two steps of workload_gather(); the first only sends requests. */
+void workload_begin(struct workload *workload);
+int workload_finish(struct workload *workload);
 /* Adds the standbys in the status of a machine's agentd, which may be NULL. */
-void census_add_standbys(struct census *census, const char *machine, const json_t *status);
-/* Prints each shortfall on stderr, and with `leftovers` each machine that has not listed its
- * instances. Returns whether it has printed anything. */
-bool census_report(const struct census *census);
-void census_clear(struct census *census);
+void workload_add_standbys(struct workload *workload, const char *machine, const json_t *status);
+/* Prints each readiness problem on stderr, and with `leftovers` each machine that has not listed
+ * its instances. Returns whether it has printed anything. */
+bool workload_report(const struct workload *workload);
+void workload_clear(struct workload *workload);
 
-/* --- shortfall-standbys.c (pure) */
+/* --- readiness-standbys.c (pure) */
 
 /* Returns the record (borrowed) with the name of the copy's volume, or NULL. */
-const struct head_volume *shortfall_record(const struct census *census,
+const struct head_volume *readiness_record(const struct workload *workload,
 					   const struct volume_copy *copy);
 /* Returns the newest standby of a volume on another machine, or NULL. */
-const struct standby *shortfall_standby(const struct census *census, const char *ns,
+const struct standby *readiness_standby(const struct workload *workload, const char *ns,
 					const struct head_volume *volume);
 /* Returns the ids of the images that the standbys on `machine` need. The caller owns the list. */
-char **shortfall_standby_images(const struct census *census, const char *machine);
-void shortfall_standbys(const struct census *census, struct problem_list *problems);
+char **readiness_standby_images(const struct workload *workload, const char *machine);
+void readiness_standbys(const struct workload *workload, struct problem_list *problems);
 
-/* --- shortfall-state.c (pure) */
+/* --- workload-state.c (pure) */
 
 #define STATE_UNKNOWN "unknown"
 
@@ -99,66 +100,68 @@ struct slot_state {
 	bool ready, ended;	     /* an instance that has ended never runs again */
 	bool unknown;		     /* its machine cannot be observed */
 };
-/* Whether the census includes this namespace. */
-bool shortfall_covers(const struct census *census, const char *ns);
-struct slot_state shortfall_state(const struct census *census, const char *machine,
-				  const char *instance);
+/* Whether the workload includes this namespace. */
+bool workload_covers(const struct workload *workload, const char *ns);
+struct slot_state workload_state(const struct workload *workload, const char *machine,
+				 const char *instance);
 /* Returns the service in the committed manifest, or NULL if that is not available. */
-const struct service *shortfall_spec(const struct census *census, const struct head *head,
-				     const struct head_service *service);
+const struct service *workload_spec(const struct workload *workload, const struct head *head,
+				    const struct head_service *service);
 /* Whether the instance, which may be NULL, has been ready, and its probe now takes too long. */
-bool shortfall_is_slow(const struct instance *instance);
+bool workload_is_slow(const struct instance *instance);
 /* Returns the next step for a service that answers too slowly. The caller owns it. */
-char *shortfall_scale_step(const struct census *census, const struct head *head,
-			   const struct head_service *service);
+char *workload_scale_step(const struct workload *workload, const struct head *head,
+			  const struct head_service *service);
 /* Returns NULL for a machine that is not a member. */
-const struct response *shortfall_response(const struct census *census, const char *machine);
+const struct response *workload_response(const struct workload *workload, const char *machine);
 
-/* --- shortfall.c (pure): compares the manifests with the answers */
+/* --- readiness.c (pure): compares the manifests with the answers */
 
 struct tally {
 	size_t ready, wanted;
 };
 /* Whether the role of the region keeps new instances off its machines. */
-bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name);
-/* Counts the instances of a service, and adds each shortfall to `problems` (may be NULL). */
-struct tally shortfall_service(const struct census *census, const struct head *head,
+bool readiness_region_is_closed(const struct snapshot *snapshot, const char *name);
+/* Counts the instances of a service, and adds each readiness problem to `problems` (may be NULL).
+ */
+struct tally readiness_service(const struct workload *workload, const struct head *head,
 			       const struct head_service *service, struct problem_list *problems);
 /* The same for all services of a namespace, and for its lost volumes. */
-struct tally shortfall_namespace(const struct census *census, const struct head *head,
+struct tally readiness_namespace(const struct workload *workload, const struct head *head,
 				 struct problem_list *problems);
-/* Adds the shortfalls of all namespaces of the census. */
-void shortfall_problems(const struct census *census, struct problem_list *problems);
+/* Adds the readiness problems of all namespaces of the workload. */
+void readiness_problems(const struct workload *workload, struct problem_list *problems);
 /* Whether an eligible machine has no slot of one of the namespace's global services. */
-bool shortfall_lacks_global(const struct census *census, const struct head *head);
+bool readiness_lacks_global(const struct workload *workload, const struct head *head);
 /* Whether `heal` replaces the replicas of such a service. */
-bool shortfall_is_healable(const struct service *service);
+bool readiness_is_healable(const struct service *service);
 /* What would bring back the services of a dead machine. */
 struct remedies {
 	char *data; /* the steps that continue on other copies, or NULL; the caller owns them */
 	bool heal, drain;
 };
-struct remedies shortfall_remedies(const struct census *census, const char *machine);
+struct remedies readiness_remedies(const struct workload *workload, const char *machine);
 /* Adds a note for each service whose replicas share one machine although another is eligible. */
-void shortfall_crowding(const struct census *census, struct problem_list *notes);
+void readiness_crowding(const struct workload *workload, struct problem_list *notes);
 /* Appends one object to the array `list` for each service of the namespace. */
-void shortfall_json(const struct census *census, const struct head *head, json_t *list);
-/* Adds that array as `readiness` to the encoded head `json`, and its shortfalls as `problems`. */
-void shortfall_annotate(const struct census *census, const struct head *head, json_t *json);
+void readiness_json(const struct workload *workload, const struct head *head, json_t *list);
+/* Adds that array as `readiness` to the encoded head `json`, and its readiness problems as
+ * `problems`. */
+void readiness_annotate(const struct workload *workload, const struct head *head, json_t *json);
 
-/* --- shortfall-copies.c (pure) */
+/* --- lost-volumes.c (pure) */
 
 /* Returns the steps that continue on the volume's standby or newest copy, or NULL; the caller owns
  * them. *ret_complete, unless NULL, is set if every other machine has listed its copies. */
-char *shortfall_offer(const struct census *census, const struct head *head,
-		      const struct head_volume *volume, bool *ret_complete);
+char *lost_volumes_offer(const struct workload *workload, const struct head *head,
+			 const struct head_volume *volume, bool *ret_complete);
 /* The same for a volume that the service mounts, and whose record has been removed. */
-char *shortfall_offer_removed(const struct census *census, const struct head *head,
-			      const struct head_service *service);
+char *lost_volumes_offer_removed(const struct workload *workload, const struct head *head,
+				 const struct head_service *service);
 /* Whether a volume may be lost, so that the next steps depend on its copies. */
-bool shortfall_needs_copies(const struct census *census);
+bool lost_volumes_need_copies(const struct workload *workload);
 /* Returns the steps that continue on other copies of the volumes of a machine that does not answer,
  * or NULL. The caller owns the result. */
-char *shortfall_offers(const struct census *census, const char *machine);
+char *lost_volumes_offers(const struct workload *workload, const char *machine);
 
 #endif

@@ -9,20 +9,20 @@
 #include "lib/model/problem/problem.h"
 #include "ployzctl/core/core.h"
 
-/* --- custody.c: the int functions run the session's loop, and return like await_answer() */
+/* --- reseal.c: the int functions run the session's loop, and return like await_answer() */
 
 /* Whether `machine` is the only member that can decrypt a version of the secret. */
-bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
-			    const char *machine);
+bool reseal_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
+			   const char *machine);
 /* Returns the id (borrowed) of the member with this id or name, or NULL. */
-const char *custody_member(const struct keyring *keyring, const char *machine);
+const char *reseal_member(const struct keyring *keyring, const char *machine);
 /* Seals every version of the secret that a member can decrypt to all members. */
-int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
-		 struct failure *failure);
+int reseal_secret(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
+		  struct failure *failure);
 /* Seals the secrets that match `ns` and `name` (NULL matches all) and lack a member, and prints a
  * line for each. Continues after a failure. Returns the exit code. */
-int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
-		     const char *name);
+int reseal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
+	       const char *name);
 
 /* --- sealing.c: encryption of secrets, which only ployzctl and agentd can decrypt */
 

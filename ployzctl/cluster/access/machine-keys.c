@@ -44,7 +44,7 @@ static int release(struct ployzctl *ctl, const struct keyring *keyring, const st
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *set = secret_set_command(secret->ns, secret->name);
 	_cleanup_free_ char *hint = NULL;
-	int r = custody_seal(ctl, keyring, secret, &failure);
+	int r = reseal_secret(ctl, keyring, secret, &failure);
 
 	if (r == -EINTR)
 		return await_report(ctl, &failure);
@@ -71,7 +71,7 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r = read_keyring(ctl, &keyring, &failure);
-	const char *id = custody_member(&keyring, machine);
+	const char *id = reseal_member(&keyring, machine);
 	int code = EXIT_DONE;
 
 	if (r == -EINTR || (r < 0 && !force))
@@ -87,7 +87,7 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
 	if (r < 0 || !id || keyring.members.count < 2)
 		return 0;
 	for (struct map_item *i = NULL; !code && (i = map_next(&keyring.secrets, i));)
-		if (custody_is_sole_holder(&keyring, i->value, id))
+		if (reseal_is_sole_holder(&keyring, i->value, id))
 			code = release(ctl, &keyring, i->value, id, force);
 	if (!code)
 		*ret_note = operator_note(&keyring, id);

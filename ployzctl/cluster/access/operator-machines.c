@@ -47,11 +47,11 @@ int verb_operator_grant(struct ployzctl *ctl, const struct command *command)
 	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (char **word = command->words; *word; word++)
-		if (!custody_member(&keyring, *word))
+		if (!reseal_member(&keyring, *word))
 			return machine_unknown(*word);
 	for (char **word = command->words; !code && *word; word++)
-		code = grant(ctl, &keyring, custody_member(&keyring, *word));
-	return code ? code : custody_seal_all(ctl, &keyring, NULL, NULL);
+		code = grant(ctl, &keyring, reseal_member(&keyring, *word));
+	return code ? code : reseal_all(ctl, &keyring, NULL, NULL);
 }
 
 /* --- prune */

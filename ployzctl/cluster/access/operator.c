@@ -263,7 +263,7 @@ int verb_operator_add(struct ployzctl *ctl, const struct command *command)
 static const struct operator_record *machine_operator(const struct keyring *keyring,
 						      const char *name)
 {
-	const char *machine = custody_member(keyring, name);
+	const char *machine = reseal_member(keyring, name);
 
 	for (struct map_item *i = NULL; !machine && (i = map_next(&keyring->removed, i));)
 		if (streq(member_name(i->value), name) && keyring_operator(keyring, i->key))

@@ -25,8 +25,8 @@ static int seal_with_own_key(struct ployzctl *ctl, const struct keyring *keyring
 
 /* The operator's own key is tried first, because that works with daemons of every version, and also
  * if an agentd's key was replaced. It is refused without a scope for the namespace. */
-int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
-		 struct failure *failure)
+int reseal_secret(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
+		  struct failure *failure)
 {
 	for (size_t i = secret->n_versions; i-- > 0;) {
 		const struct secret_version *version = &secret->versions[i];
@@ -45,8 +45,8 @@ int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const stru
 	return 0;
 }
 
-int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
-		     const char *name)
+int reseal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
+	       const char *name)
 {
 	int code = EXIT_DONE;
 
@@ -58,7 +58,7 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 		if ((ns && !streq(ns, secret->ns)) || (name && !streq(name, secret->name)) ||
 		    !keyring_can_share(keyring, secret))
 			continue;
-		r = custody_seal(ctl, keyring, secret, &failure);
+		r = reseal_secret(ctl, keyring, secret, &failure);
 		if (r == -EINTR)
 			return await_report(ctl, &failure);
 		if (r < 0)
@@ -73,7 +73,7 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 	return code;
 }
 
-const char *custody_member(const struct keyring *keyring, const char *machine)
+const char *reseal_member(const struct keyring *keyring, const char *machine)
 {
 	const struct map_item *found = NULL;
 
@@ -88,8 +88,8 @@ const char *custody_member(const struct keyring *keyring, const char *machine)
 	return found ? found->key : NULL;
 }
 
-bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
-			    const char *machine)
+bool reseal_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
+			   const char *machine)
 {
 	for (size_t i = 0; i < secret->n_versions; i++) {
 		_cleanup_(strv_freep) char **holders =

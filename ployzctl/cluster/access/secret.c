@@ -289,7 +289,7 @@ int verb_secret_seal(struct ployzctl *ctl, const struct command *command)
 	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = name ? require_readable(&keyring, ns, name) : 0;
-	return code ? code : custody_seal_all(ctl, &keyring, ns, name);
+	return code ? code : reseal_all(ctl, &keyring, ns, name);
 }
 
 /* --- rm */

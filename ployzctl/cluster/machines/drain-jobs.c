@@ -303,7 +303,7 @@ static void share(struct drain *drain, const char *ns, const char *name)
 
 	if (!secret || drain->ctl->signalled || !keyring_can_share(&drain->keyring, secret))
 		return;
-	if (custody_seal(drain->ctl, &drain->keyring, secret, &failure) == -EREMOTEIO)
+	if (reseal_secret(drain->ctl, &drain->keyring, secret, &failure) == -EREMOTEIO)
 		session_report(&failure);
 }
 

@@ -144,12 +144,12 @@ static void print_kept(const struct drain *drain, const char *machine)
 {
 	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
 		const struct drain_job *job = i->value;
-		_cleanup_(stakes_clear) struct stakes stakes = { 0 };
+		_cleanup_(volume_loss_clear) struct volume_loss loss = { 0 };
 		_cleanup_free_ char *volumes = NULL;
 		size_t count = head_instances_on(job->first, machine);
 
-		stakes_add(&stakes, job->first, machine);
-		volumes = stakes.binding ? stakes_text(&stakes) : NULL;
+		volume_loss_add(&loss, job->first, machine);
+		volumes = loss.binding ? volume_loss_text(&loss) : NULL;
 		if (count)
 			terminal_line(stdout,
 				      "  the machine keeps %zu instance%s of namespace %s until a "
@@ -160,7 +160,7 @@ static void print_kept(const struct drain *drain, const char *machine)
 			terminal_line(stdout,
 				      "  no deploy moves %s, or a service that mounts %s; run `%s "
 				      "--all`",
-				      volumes, stakes.volumes[1] ? "one" : "it", drain->command);
+				      volumes, loss.volumes[1] ? "one" : "it", drain->command);
 	}
 }
 

@@ -192,7 +192,7 @@ static bool is_unhealed(const struct drain_job *job, const struct plan_slot *slo
 
 	return slot->stays && service &&
 	       strv_contains(job->drain->relocation.from, slot->machine) &&
-	       shortfall_is_healable(service);
+	       readiness_is_healable(service);
 }
 
 /* The old instances cannot be removed until their machine is back, so that is no failure. */
@@ -271,14 +271,14 @@ static int clean_up(struct heal *heal, const struct head *head, json_t *swept)
 
 /* Queues the namespaces with a global service that a reachable machine lacks. Returns 0, or an exit
  * code after printing an error. */
-static int find_incomplete(const struct census *census, struct drain *drain)
+static int find_incomplete(const struct workload *workload, struct drain *drain)
 {
-	struct ployzctl *ctl = census->ctl;
-	const struct snapshot *snapshot = census->snapshot;
+	struct ployzctl *ctl = workload->ctl;
+	const struct snapshot *snapshot = workload->snapshot;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	for (size_t i = 0; i < snapshot->n_heads; i++)
-		if (shortfall_lacks_global(census, snapshot->heads[i].head))
+		if (readiness_lacks_global(workload, snapshot->heads[i].head))
 			drain_job_add(drain, snapshot->heads[i].head)->state = DRAIN_QUEUED;
 	if (drain->jobs.count && await_keyring(ctl, KEYRING_ALL, &drain->keyring, &failure) < 0)
 		return await_report(ctl, &failure);
@@ -320,11 +320,11 @@ static int report_completion(const struct drain_job *job, json_t *completed)
 
 /* These deploys are separate, so that their failure keeps no replica from being replaced. Returns
  * the exit code. */
-static int complete_globals(struct heal *heal, const struct census *census, json_t *completed)
+static int complete_globals(struct heal *heal, const struct workload *workload, json_t *completed)
 {
 	struct ployzctl *ctl = heal->ctl;
 	struct drain *drain = &heal->globals;
-	int code = find_incomplete(census, drain);
+	int code = find_incomplete(workload, drain);
 
 	if (code)
 		return code;
@@ -347,27 +347,28 @@ static int complete(struct heal *heal, json_t *completed)
 	struct ployzctl *ctl = heal->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+	_cleanup_(workload_clear) struct workload workload = { .ctl = ctl,
+							       .wait_usec = REQUEST_USEC };
 	int code;
 
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
-	census.snapshot = snapshot;
-	census_assume(&census, heal->up);
-	if (!snapshot_all_have(census.snapshot, FEATURE_HEALTH))
+	workload.snapshot = snapshot;
+	workload_assume(&workload, heal->up);
+	if (!snapshot_all_have(workload.snapshot, FEATURE_HEALTH))
 		return EXIT_DONE;
-	if (census_read_manifests(&census) < 0)
+	if (workload_read_manifests(&workload) < 0)
 		return await_report(ctl, NULL);
-	for (size_t i = 0; i < census.unread.n_problems; i++)
-		session_refuse(FAILURE_NOT_READY, census.unread.problems[i].next, "%s",
-			       census.unread.problems[i].what);
-	code = complete_globals(heal, &census, completed);
+	for (size_t i = 0; i < workload.unread.n_problems; i++)
+		session_refuse(FAILURE_NOT_READY, workload.unread.problems[i].next, "%s",
+			       workload.unread.problems[i].what);
+	code = complete_globals(heal, &workload, completed);
 	if (!ctl->ended) {
-		const int result = spares_make(&census, &heal->copied);
+		const int result = spares_make(&workload, &heal->copied);
 
 		code = code ?: result;
 	}
-	return !code && census.unread.n_problems ? EXIT_NO : code;
+	return !code && workload.unread.n_problems ? EXIT_NO : code;
 }
 
 /* Returns the first exit code that is not 0. */

@@ -19,11 +19,11 @@ static void holdings_clear(struct holdings *holdings)
 	snapshot_clear(&holdings->snapshot);
 }
 
-void machine_stakes_clear(struct machine_stakes *stakes)
+void machine_loss_clear(struct machine_loss *loss)
 {
-	stakes_clear(&stakes->stakes);
-	strv_free(stakes->records);
-	strv_free(stakes->copies);
+	volume_loss_clear(&loss->loss);
+	strv_free(loss->records);
+	strv_free(loss->copies);
 }
 
 /* --- reading */
@@ -92,12 +92,12 @@ static bool is_silent(const struct holdings *holdings)
 	return false;
 }
 
-static void take_stakes(const struct holdings *holdings, struct machine_stakes *ret)
+static void take_loss(const struct holdings *holdings, struct machine_loss *ret)
 {
 	const struct inventory *inventory = &holdings->inventory;
 
 	for (size_t i = 0; i < holdings->snapshot.n_heads; i++)
-		stakes_add(&ret->stakes, holdings->snapshot.heads[i].head, holdings->id);
+		volume_loss_add(&ret->loss, holdings->snapshot.heads[i].head, holdings->id);
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 
@@ -112,19 +112,19 @@ static void take_stakes(const struct holdings *holdings, struct machine_stakes *
 /* --- the warnings */
 
 static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, const char *machine,
-			    const struct stakes *stakes)
+			    const struct volume_loss *loss)
 {
 	struct inventory *inventory = &holdings->inventory;
-	_cleanup_free_ char *volumes = stakes_text(stakes);
+	_cleanup_free_ char *volumes = volume_loss_text(loss);
 	bool planned = false;
 
 	if (volumes)
 		terminal_line(stderr, "the cluster loses %s with machine %s", volumes, machine);
-	if (stakes->binding && !is_silent(holdings))
+	if (loss->binding && !is_silent(holdings))
 		terminal_line(stderr,
 			      "  to keep the data, run `ployzctl machine drain %s --all` first",
 			      machine);
-	if ((volumes || stakes->instances) && !holdings->snapshot.mirror)
+	if ((volumes || loss->instances) && !holdings->snapshot.mirror)
 		planned = risk_warn_of_removal(ctl, holdings->id, is_silent(holdings));
 	for (size_t i = 0; !planned && i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
@@ -139,7 +139,7 @@ static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, con
 				      "  volume %s/%s has another copy; after the removal, %s",
 				      item->ns, item->volume, offer);
 	}
-	if (stakes->binding && is_silent(holdings))
+	if (loss->binding && is_silent(holdings))
 		terminal_line(
 			stderr,
 			"  to keep the data, run `ployzctl machine drain %s --all` first, while "
@@ -206,8 +206,8 @@ static int warn_unless_lost(struct ployzctl *ctl, const struct holdings *holding
 	return 0;
 }
 
-int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
-			struct machine_stakes *ret)
+int machine_loss_warn(struct ployzctl *ctl, const char *machine, bool force,
+		      struct machine_loss *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(ctl, machine)
@@ -227,8 +227,8 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 	if (code)
 		return code;
 	ret->known = r >= 0;
-	take_stakes(&holdings, ret);
-	warn_of_volumes(ctl, &holdings, machine, &ret->stakes);
+	take_loss(&holdings, ret);
+	warn_of_volumes(ctl, &holdings, machine, &ret->loss);
 	for (size_t i = 0; i < inventory->n_items; i++)
 		if (is_given_up(&holdings, &inventory->items[i]))
 			warn_of_copy(&holdings, &inventory->items[i]);
@@ -238,8 +238,7 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 	return warn_unless_lost(ctl, &holdings, machine) < 0 ? await_report(ctl, NULL) : 0;
 }
 
-int machine_stakes_check(struct ployzctl *ctl, const char *machine,
-			 const struct machine_stakes *shown)
+int machine_loss_check(struct ployzctl *ctl, const char *machine, const struct machine_loss *shown)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(ctl, machine)

@@ -6,18 +6,19 @@ void machine_secrets_find(struct ployzctl *ctl, const char *machine, struct prob
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+	_cleanup_(workload_clear) struct workload workload = { .ctl = ctl,
+							       .wait_usec = REQUEST_USEC };
 	int r = await_keyring(ctl, KEYRING_ALL, &keyring, &failure);
 
 	if (r == 0 && !keyring.secrets.count)
 		return;
 	if (r == 0)
 		r = snapshot_read(ctl, &snapshot, &failure);
-	census.snapshot = snapshot;
+	workload.snapshot = snapshot;
 	if (r == 0)
-		r = census_read_manifests(&census);
-	if (r == 0 && !census.unread.n_problems)
-		disclosure_note(&keyring, &census.releases, machine, notes);
+		r = workload_read_manifests(&workload);
+	if (r == 0 && !workload.unread.n_problems)
+		disclosure_note(&keyring, &workload.releases, machine, notes);
 	else if (r != -EINTR)
 		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("secrets"),
 			    next_step_new("run `ployzctl doctor`"),

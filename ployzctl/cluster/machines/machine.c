@@ -357,15 +357,15 @@ int verb_machine_standby(struct ployzctl *ctl, const struct command *command)
 struct removal {
 	struct ployzctl *ctl;
 	const struct machine_options *options;
-	char *machine;		     /* id or name */
-	struct machine_stakes shown; /* what the removal gives up */
-	char *note;		     /* printed after the removal, or NULL */
+	char *machine;		   /* id or name */
+	struct machine_loss shown; /* what the removal gives up */
+	char *note;		   /* printed after the removal, or NULL */
 	struct problem_list secrets;
 };
 
 static void removal_clear(struct removal *removal)
 {
-	machine_stakes_clear(&removal->shown);
+	machine_loss_clear(&removal->shown);
 	free(removal->note);
 	problem_list_clear(&removal->secrets);
 }
@@ -382,12 +382,12 @@ static int confirm_removal(struct removal *removal)
 			  force ? " Its instances will no longer receive traffic, and the data in "
 				  "its volumes will be lost."
 				: "");
-	int code = machine_stakes_warn(ctl, machine, force, &removal->shown);
+	int code = machine_loss_warn(ctl, machine, force, &removal->shown);
 
 	if (code || !session_confirm(ctl->options.yes, question, what, &code))
 		return code;
 	if (!ctl->options.yes)
-		code = machine_stakes_check(ctl, machine, &removal->shown);
+		code = machine_loss_check(ctl, machine, &removal->shown);
 	return code ? code : machine_keys_release(ctl, machine, force, &removal->note);
 }
 
@@ -477,7 +477,7 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(removal_clear) struct removal removal = { .ctl = ctl,
 							    .options = command->options,
 							    .machine = command->words[0] };
-	const struct stakes *stakes = &removal.shown.stakes;
+	const struct volume_loss *loss = &removal.shown.loss;
 	_cleanup_(member_freep) struct member *member = NULL;
 	int code = session_open(ctl);
 
@@ -497,9 +497,9 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	print_state(ctl, member);
-	if (!ctl->options.json && (stakes->instances || stakes->binding))
+	if (!ctl->options.json && (loss->instances || loss->binding))
 		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
-			      stakes->binding ? "volumes and instances" : "instances");
+			      loss->binding ? "volumes and instances" : "instances");
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
 	fflush(stdout);

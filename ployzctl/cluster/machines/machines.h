@@ -63,12 +63,12 @@ extern const struct verb_options options_recover;
 int verb_recover(struct ployzctl *ctl, const struct command *command);
 int verb_upgrade_plan(struct ployzctl *ctl, const struct command *command);
 
-/* --- custody-summary.c */
+/* --- dependence-summary.c */
 
 /* Prints `summary`, the description of `quorum`, to `to`. If the loss of a machine would lock the
  * operators out or make a secret unreadable, prints that instead of the store's tolerance. */
-void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
-			   const char *summary);
+void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
+			      const char *summary);
 
 /* --- invite.c */
 
@@ -99,25 +99,24 @@ void machine_secrets_find(struct ployzctl *ctl, const char *machine, struct prob
 /* Implements `machine rm --wiped`. Returns the exit code. */
 int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_dismissed);
 
-/* --- machine-stakes.c */
+/* --- machine-loss.c */
 
 /* What the removal of a machine gives up. */
-struct machine_stakes {
-	struct stakes stakes;
+struct machine_loss {
+	struct volume_loss loss;
 	bool known;	/* the heads were read */
 	char **records; /* of its volumes, as from volume_record_key() */
 	char **copies;	/* one key for each snapshot, standby and unrecorded copy */
 	bool silent;	/* the machine has not listed its copies */
 };
-void machine_stakes_clear(struct machine_stakes *stakes);
+void machine_loss_clear(struct machine_loss *loss);
 /* These two run the loop, and return 0 or an exit code after printing an error. The first prints
- * the stakes with their next steps, and fills `ret`. */
-int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
-			struct machine_stakes *ret);
+ * the losses with their next steps, and fills `ret`. */
+int machine_loss_warn(struct ployzctl *ctl, const char *machine, bool force,
+		      struct machine_loss *ret);
 /* Refuses the removal if the machine has a copy that was not shown, or has returned. meshd refuses
  * a volume that was not shown, but does not know the other copies. */
-int machine_stakes_check(struct ployzctl *ctl, const char *machine,
-			 const struct machine_stakes *shown);
+int machine_loss_check(struct ployzctl *ctl, const char *machine, const struct machine_loss *shown);
 
 /* --- machine.c */
 

@@ -230,7 +230,7 @@ static void print_store(const struct remote *remote)
 	    !ctl->signalled)
 		growth_explain(ctl, ctl->machine);
 	summary = quorum_plan_summary(plan, NULL);
-	custody_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary);
+	dependence_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary);
 }
 
 /* Returns the version of nats-server that a store runs (borrowed), or NULL. */

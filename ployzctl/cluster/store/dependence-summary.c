@@ -1,8 +1,8 @@
 /* Prints where the store runs, or that the cluster depends on one machine's keys. */
 #include "ployzctl/cluster/machines/machines.h"
 
-void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
-			   const char *summary)
+void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
+			      const char *summary)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(problem_list_clear) struct problem_list problems = { 0 };
@@ -17,7 +17,7 @@ void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *
 			    "cannot check the keys of the machines: %s",
 			    failure.message ? failure.message : "interrupted");
 	else
-		custody_dependence(&keyring, MAX2(losses, (size_t)1), &problems);
+		key_holders_dependence(&keyring, MAX2(losses, (size_t)1), &problems);
 	if (problems.n_problems && losses && streq(summary, tolerant))
 		terminal_line(to, "the store runs on %s", seats);
 	else

@@ -103,7 +103,7 @@ static int add_download(struct attempt *attempt, const struct fill *fill)
 	if (streq(fill->snapshot, RESTORATION_EMPTY))
 		*array_add(restoration->volumes, restoration->n_volumes) =
 			(struct restored_volume){ .name = xstrdup(fill->volume),
-						  .source = REFIT_EMPTY,
+						  .source = RESTORE_DATA_EMPTY,
 						  .label = xstrdup(fill->snapshot) };
 	else
 		code = add_backup(attempt, fill);

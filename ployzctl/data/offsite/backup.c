@@ -355,7 +355,7 @@ static int forget(struct run *run, struct failure *failure)
 {
 	static const char *const prune[] = { "prune", NULL };
 	const struct repository *repository = &run->saving.repository;
-	_cleanup_(strv_freep) char **doomed = NULL;
+	_cleanup_(strv_freep) char **expired = NULL;
 	struct keep keep = { 0 };
 	size_t backups = 0;
 	int r = retention_parse(run->settings->keep, &keep, failure);
@@ -365,12 +365,12 @@ static int forget(struct run *run, struct failure *failure)
 		r = remove_locks(run, failure);
 	if (r < 0)
 		return r;
-	doomed = retention_decide(&run->list, &keep, &backups);
-	if (!doomed)
+	expired = retention_decide(&run->list, &keep, &backups);
+	if (!expired)
 		return 0;
 	r = turn_renew(&run->saving.turn, failure);
 	if (r == 0)
-		r = forget_snapshots(repository, doomed, OFFSITE_RUN_USEC, failure);
+		r = forget_snapshots(repository, expired, OFFSITE_RUN_USEC, failure);
 	if (r == 0 && !run->forced)
 		r = restic_run(repository, prune, OFFSITE_RUN_USEC, NULL, failure);
 	if (r == 0 && backups && !run->saving.ctl->options.json)

@@ -11,8 +11,8 @@ static int check_gone(const struct repository *repository, char *const *snapshot
 	_cleanup_(strv_freep) char **left = strv_split(text ?: "", "\n");
 
 	for (char **id = left; id && *id; id++)
-		for (char *const *doomed = snapshots; *doomed; doomed++)
-			if (str_starts(*id, *doomed))
+		for (char *const *expired = snapshots; *expired; expired++)
+			if (str_starts(*id, *expired))
 				return failure_set(
 					failure, FAILURE_FAILED,
 					"if it permits no deletion, run `ployzctl offsite "

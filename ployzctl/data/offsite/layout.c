@@ -6,7 +6,9 @@
 /* Returns the member (borrowed) if it can take volumes and instances now, or NULL. */
 static const struct member *usable(const struct layout *layout, size_t index)
 {
-	return refit_is_usable(&layout->machines[index]) ? layout->machines[index].member : NULL;
+	return restore_placement_is_usable(&layout->machines[index])
+		       ? layout->machines[index].member
+		       : NULL;
 }
 
 /* Returns the index of the member with this id or name, or the number of machines. */
@@ -80,7 +82,7 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 
 	layout->machines = xcalloc(inventory->n_machines + 1, sizeof(*layout->machines));
 	for (size_t i = 0; i < inventory->n_machines; i++)
-		layout->machines[i] = (struct salvage_machine){
+		layout->machines[i] = (struct copy_holder){
 			.member = snapshot_member(inventory->snapshot, inventory->machines[i].id),
 			.listed = inventory->machines[i].listed,
 		};
@@ -136,7 +138,7 @@ static size_t count_admitted(const struct layout *layout, const struct placement
 	size_t count = 0;
 
 	for (size_t i = 0; i < layout->inventory->n_machines; i++)
-		count += usable(layout, i) && salvage_admits(placement, usable(layout, i));
+		count += usable(layout, i) && copy_ranking_admits(placement, usable(layout, i));
 	return count;
 }
 
@@ -209,8 +211,8 @@ static void fit_service(const struct layout *layout, struct restoration *restora
 	drop_unmet(layout, restoration, service);
 	machines = (int64_t)count_admitted(layout, &service->placement);
 	if ((service->n_publish || service->host_network) && service->replicas > machines)
-		concession_apply(&(struct concession){ .replicas = machines }, service,
-				 &restoration->notes);
+		reduction_apply(&(struct reduction){ .replicas = machines }, service,
+				&restoration->notes);
 }
 
 /* --- volumes */
@@ -228,7 +230,7 @@ static const char *preferred_machine(const struct layout *layout,
 }
 
 static void take_fill(const struct layout *layout, struct restoration *restoration,
-		      const struct refit_fill *chosen)
+		      const struct restore_placement_fill *chosen)
 {
 	const struct snapshot *snapshot = layout->inventory->snapshot;
 	struct restored_volume *volume = NULL;
@@ -249,26 +251,27 @@ static void take_fill(const struct layout *layout, struct restoration *restorati
 	volume->present |= chosen->present;
 }
 
-static void take_refit(struct layout *layout, struct restoration *restoration, struct refit *refit)
+static void take_placement(struct layout *layout, struct restoration *restoration,
+			   struct restore_placement *placement)
 {
 	manifest_free(restoration->manifest);
-	restoration->manifest = steal(refit->manifest);
-	restoration->plan = steal(refit->plan);
-	for (size_t i = 0; i < refit->n_fills; i++)
-		take_fill(layout, restoration, &refit->fills[i]);
-	for (char **note = refit->notes; note && *note; note++)
+	restoration->manifest = steal(placement->manifest);
+	restoration->plan = steal(placement->plan);
+	for (size_t i = 0; i < placement->n_fills; i++)
+		take_fill(layout, restoration, &placement->fills[i]);
+	for (char **note = placement->notes; note && *note; note++)
 		strv_push(&restoration->notes, xstrdup(*note));
 	free(layout->taken);
-	layout->taken = steal(refit->taken);
+	layout->taken = steal(placement->taken);
 }
 
-int layout_place(struct layout *layout, struct restoration *restoration, refit_plan_fn *plan,
-		 void *userdata, struct failure *failure)
+int layout_place(struct layout *layout, struct restoration *restoration,
+		 restore_placement_plan_fn *plan, void *userdata, struct failure *failure)
 {
-	_cleanup_free_ struct refit_backup *backups =
+	_cleanup_free_ struct restore_data_backup *backups =
 		xcalloc(restoration->n_volumes + 1, sizeof(*backups));
-	_cleanup_(refit_clear) struct refit refit = { 0 };
-	const struct refit_input input = {
+	_cleanup_(restore_placement_clear) struct restore_placement placement = { 0 };
+	const struct restore_placement_input input = {
 		.head = restoration->head,
 		.manifest = restoration->manifest,
 		.volume = restoration->volume,
@@ -293,7 +296,7 @@ int layout_place(struct layout *layout, struct restoration *restoration, refit_p
 	for (size_t i = 0; i < restoration->n_volumes; i++) {
 		const struct restored_volume *volume = &restoration->volumes[i];
 
-		backups[i] = (struct refit_backup){
+		backups[i] = (struct restore_data_backup){
 			.volume = volume->name,
 			.bytes = volume->present ? 0 : volume->part->bytes,
 			.snapshot = volume->arrival == ARRIVAL_SNAPSHOT ? volume->label : NULL,
@@ -301,11 +304,11 @@ int layout_place(struct layout *layout, struct restoration *restoration, refit_p
 			.imported = volume->arrival == ARRIVAL_IMPORT,
 		};
 	}
-	r = refit_volumes(&input, &refit, failure);
-	if (r < 0 && !refit.plan)
+	r = restore_placement_choose(&input, &placement, failure);
+	if (r < 0 && !placement.plan)
 		return r;
 	failure_clear(failure);
-	take_refit(layout, restoration, &refit);
+	take_placement(layout, restoration, &placement);
 	return 0;
 }
 
@@ -320,7 +323,8 @@ char **layout_hosts(const struct layout *layout, const struct restoration *resto
 	if (hosts)
 		return hosts;
 	for (size_t i = 0; i < layout->inventory->n_machines; i++)
-		if (usable(layout, i) && salvage_admits(&service->placement, usable(layout, i)))
+		if (usable(layout, i) &&
+		    copy_ranking_admits(&service->placement, usable(layout, i)))
 			strv_push(&hosts, xstrdup(layout->inventory->machines[i].id));
 	return hosts;
 }

@@ -63,11 +63,11 @@ static void note_source(const struct restoration *restoration, const struct rest
 {
 	_cleanup_free_ char *time = volume->part ? offsite_time(volume->catalogue->began_s) : NULL;
 
-	if (volume->source == REFIT_EMPTY)
+	if (volume->source == RESTORE_DATA_EMPTY)
 		strv_push(notes, xasprintf("volume %s starts empty on machine %s: it is lost, and "
 					   "has `backup: false`",
 					   volume->name, volume->machine));
-	else if (volume->source == REFIT_STANDBY)
+	else if (volume->source == RESTORE_DATA_STANDBY)
 		strv_push(notes, xasprintf("volume %s gets the data of its standby on machine %s: "
 					   "it is lost, and is not in the backup",
 					   volume->name, volume->from));
@@ -83,7 +83,7 @@ static void note_unsaved_image(const struct restoration *restoration,
 			       const struct plan_refusal *refusal, char ***notes)
 {
 	const char *key = NULL;
-	const struct service *service = concession_subject(restoration->manifest, refusal, &key);
+	const struct service *service = reduction_subject(restoration->manifest, refusal, &key);
 
 	if (service && (!*key || streq(key, ".image")) &&
 	    !restoration_image(restoration, service->name))
@@ -208,8 +208,8 @@ static void print_outcome(const char *ns, const struct restored_volume *volume)
 			      volume->name, (long long)volume->catalogue->number, time);
 	else
 		terminal_line(stdout, "volume %s/%s: %s", ns, volume->name,
-			      volume->source == REFIT_EMPTY ? "started empty"
-							    : "restored from its standby");
+			      volume->source == RESTORE_DATA_EMPTY ? "started empty"
+								   : "restored from its standby");
 }
 
 void report_restored(const struct ployzctl *ctl, const struct restoration *restoration)

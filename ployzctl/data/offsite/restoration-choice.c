@@ -99,7 +99,7 @@ static void note_identity(const struct backup_source *source, struct restoration
 	const struct head_volume *record =
 		restoration->head ? head_volume(restoration->head, part->name, NULL) : NULL;
 
-	if (record && epoch && descent_of_epoch(record, epoch) == DESCENT_EARLIER)
+	if (record && epoch && ancestry_of_epoch(record, epoch) == ANCESTRY_EARLIER)
 		strv_push(&restoration->notes,
 			  xasprintf("warning: volume %s was created or imported after backup %lld, "
 				    "which may have unrelated data",
@@ -242,7 +242,7 @@ static int add_companions(struct backup_source *source, const struct inventory *
 			  struct restoration *restoration, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **group =
-		refit_group(restoration->manifest, restoration->volume);
+		restore_placement_group(restoration->manifest, restoration->volume);
 	int r = 0;
 
 	for (char **name = group; r == 0 && *name; name++) {

@@ -66,7 +66,7 @@ static void note_copies(const struct inventory *inventory, struct restoration *r
 
 		if (volume->arrival == ARRIVAL_SNAPSHOT)
 			note_written(inventory, restoration, volume);
-		if (volume->source != REFIT_STANDBY)
+		if (volume->source != RESTORE_DATA_STANDBY)
 			warning = advice_newer(inventory, restoration->ns, volume->name, NULL);
 		if (warning)
 			strv_push(&restoration->notes, warning);
@@ -81,7 +81,7 @@ static int refuse_empty(const struct restoration *restoration)
 		_cleanup_free_ char *hint = xasprintf(
 			"run `ployzctl volume rm %s/%s`, then " NEXT_REPEAT, restoration->ns, name);
 
-		if (restoration->volumes[i].source == REFIT_EMPTY)
+		if (restoration->volumes[i].source == RESTORE_DATA_EMPTY)
 			return session_refuse(FAILURE_REFUSED, hint,
 					      "cannot start the lost volume %s/%s empty: a machine "
 					      "has an older version",

@@ -355,9 +355,9 @@ int restoration_fills(const struct restoration *restoration, const struct invent
 		if (!item)
 			return lookup_no_snapshot(inventory, restoration->ns, volume->name,
 						  volume->label);
-		filling_add(filling, item, volume->machine, volume->source != REFIT_STANDBY);
+		filling_add(filling, item, volume->machine, volume->source != RESTORE_DATA_STANDBY);
 		fill = &filling->task.fills[filling->task.n_fills - 1];
-		fill->temporary = volume->source != REFIT_STANDBY;
+		fill->temporary = volume->source != RESTORE_DATA_STANDBY;
 		fill->epoch = volume->epoch;
 	}
 	return 0;

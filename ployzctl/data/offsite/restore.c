@@ -446,7 +446,7 @@ static const char *question_of(const struct recovering *recovering)
 	if (recovering->code)
 		return "Restore the other namespaces?";
 	for (size_t i = 0; recovering->only && i < recovering->restorations->n_volumes; i++)
-		if (recovering->restorations->volumes[i].source == REFIT_EMPTY)
+		if (recovering->restorations->volumes[i].source == RESTORE_DATA_EMPTY)
 			return "Restore this, and start the lost volumes without a backup empty?";
 	return "Restore this?";
 }

@@ -15,9 +15,9 @@ enum arrival {
 };
 struct restored_volume {
 	char *name;
-	enum refit_source source;
+	enum restore_data_source source;
 	const struct catalogue
-		*catalogue; /* this field and the next are NULL without REFIT_BACKUP */
+		*catalogue; /* this field and the next are NULL without RESTORE_DATA_BACKUP */
 	const struct part *part;
 	int64_t epoch; /* as in struct fill */
 	char *label;   /* of its snapshot or its import */
@@ -58,8 +58,8 @@ struct layout {
 	struct pairs names;  /* id of a machine of the backup → its name */
 	struct pairs chosen; /* name of such a machine → the member that the operator has named */
 	struct pairs map;    /* name of each such machine → id of a member */
-	struct salvage_machine *machines; /* those of the inventory */
-	struct refit_space *taken;	  /* as in struct refit_input */
+	struct copy_holder *machines;	       /* those of the inventory */
+	struct restore_placement_space *taken; /* as in struct restore_placement_input */
 };
 /* The caller has set `inventory` and `chosen`. Returns like await_answer(). */
 int layout_begin(struct layout *layout, const struct catalogue *catalogue, struct failure *failure);
@@ -67,8 +67,8 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 const char *layout_successor(const struct layout *layout, const char *machine);
 /* Adapts the manifest, and chooses a machine for each volume. `plan` may be NULL. Returns like
  * await_answer(); the refusals of a plan are no failure. */
-int layout_place(struct layout *layout, struct restoration *restoration, refit_plan_fn *plan,
-		 void *userdata, struct failure *failure);
+int layout_place(struct layout *layout, struct restoration *restoration,
+		 restore_placement_plan_fn *plan, void *userdata, struct failure *failure);
 /* Returns the machines on which a service of a placed namespace may run. The caller owns them. */
 char **layout_hosts(const struct layout *layout, const struct restoration *restoration,
 		    const struct service *service);

@@ -208,7 +208,8 @@ static bool is_recent(const struct backup_list *list, size_t index, const struct
 
 /* Adds the snapshots of the backups that are not kept, except the parts that a kept one shares.
  * Returns the number of those backups. */
-static size_t doom_backups(const struct decision *decision, char ***doomed, size_t *count)
+static size_t select_expired_backups(const struct decision *decision, char ***expired,
+				     size_t *count)
 {
 	const struct backup_list *list = decision->list;
 	_cleanup_(map_clear_borrowed) struct map decided = MAP_INIT;
@@ -222,10 +223,10 @@ static size_t doom_backups(const struct decision *decision, char ***doomed, size
 		if (decision->kept[i])
 			continue;
 		backups++;
-		strv_add(doomed, count, xstrdup(list->backups[i].snapshot));
+		strv_add(expired, count, xstrdup(list->backups[i].snapshot));
 		for (char **part = list->backups[i].parts; part && *part; part++)
 			if (!map_put(&decided, *part, *part))
-				strv_add(doomed, count, xstrdup(*part));
+				strv_add(expired, count, xstrdup(*part));
 	}
 	return backups;
 }
@@ -255,7 +256,7 @@ char **retention_decide(struct backup_list *list, const struct keep *keep, size_
 	const struct decision decision = { list, keep, kept };
 	const struct listed_backup *newest = &list->backups[0];
 	_cleanup_(strv_freep) char **namespaces = listed_backup_namespaces(newest);
-	char **doomed = NULL;
+	char **expired = NULL;
 	size_t count = 0;
 
 	*ret_backups = 0;
@@ -271,10 +272,10 @@ char **retention_decide(struct backup_list *list, const struct keep *keep, size_
 		kept[i] |= i == 0 || list->backups[i].foreign ||
 			   strv_contains(newest->link.pinned, list->backups[i].id) ||
 			   list->backups[i].format > OFFSITE_FORMAT || is_recent(list, i, keep);
-	*ret_backups = doom_backups(&decision, &doomed, &count);
+	*ret_backups = select_expired_backups(&decision, &expired, &count);
 	for (size_t i = 0; i < list->n_debris; i++)
 		if ((streq(list->debris[i].store, newest->store) && !list->debris[i].foreign) ||
 		    list->debris[i].began_s < newest->began_s - FOREIGN_DEBRIS_S)
-			strv_add(&doomed, &count, xstrdup(list->debris[i].snapshot));
-	return doomed;
+			strv_add(&expired, &count, xstrdup(list->debris[i].snapshot));
+	return expired;
 }

@@ -46,9 +46,9 @@ void save_describe_data(const struct inventory *inventory, const struct offsite_
 
 	part->marked = snapshot->capture->mark;
 	part->rewound = !part->marked && (found.standby || found.backup);
-	part->epoch = descent_epoch(snapshot);
+	part->epoch = ancestry_epoch(snapshot);
 	if (part->rewound && found.standby)
-		part->epoch = descent_epoch(found.standby) - 1;
+		part->epoch = ancestry_epoch(found.standby) - 1;
 }
 
 /* --- the result */

@@ -54,7 +54,7 @@ static const struct volume_copy *adopted_copy(const struct inventory *inventory,
 		if (!listed || !streq(inventory->machines[i].id, change->machine))
 			continue;
 		if (!change->source)
-			return salvage_default_copy(listed, ns, change->volumes[0]);
+			return copy_ranking_default_copy(listed, ns, change->volumes[0]);
 		for (size_t j = 0; j < listed->n_copies; j++)
 			if (streq(listed->copies[j].engine_name, change->source) &&
 			    streq(listed->copies[j].volume, change->volumes[0]))

@@ -110,7 +110,7 @@ static int warn_of_group(struct ployzctl *ctl, const struct head *head, const ch
 		return 0;
 	for (size_t i = 0; i < release->manifest->n_services; i++) {
 		const struct service *service = &release->manifest->services[i];
-		_cleanup_(strv_freep) char **group = salvage_group(release->manifest, service);
+		_cleanup_(strv_freep) char **group = copy_ranking_group(release->manifest, service);
 		_cleanup_free_ char *names = strv_join(group, ", ");
 
 		if (!service_mounts(service, volume) || strv_count(group) < 2)

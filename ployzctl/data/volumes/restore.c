@@ -51,10 +51,10 @@ static void add_loss(struct restore *restore, const struct inventory_item *snaps
 	loss_add(&restore->loss, snapshot, now_usec);
 	if (newer)
 		strv_push(&restore->losses, newer);
-	if (inventory_descent(snapshot) != DESCENT_ANCESTOR)
+	if (inventory_ancestry(snapshot) != ANCESTRY_ANCESTOR)
 		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
 						      capture->name, snapshot->ns, snapshot->volume,
-						      descent_text(inventory_descent(snapshot))));
+						      ancestry_text(inventory_ancestry(snapshot))));
 	strv_push(
 		&restore->losses,
 		xasprintf("volume %s/%s returns to its data of %s (%s old, %s) and loses all later "
@@ -68,16 +68,17 @@ static void add_loss(struct restore *restore, const struct inventory_item *snaps
 }
 
 /* leased refuses the same; this check comes before the question. */
-static int check_descent(const struct restore *restore, const struct inventory_item *item)
+static int check_ancestry(const struct restore *restore, const struct inventory_item *item)
 {
 	_cleanup_free_ char *hint = NULL;
 
 	if (restore->generation || !choice_needs_generation(item))
 		return 0;
-	hint = descent_snapshot_step(item->copy, item->machine);
+	hint = ancestry_snapshot_step(item->copy, item->machine);
 	lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS);
 	return session_refuse(FAILURE_REFUSED, hint, "cannot %s: the standby on machine %s %s",
-			      restore->what, item->machine, descent_text(inventory_descent(item)));
+			      restore->what, item->machine,
+			      ancestry_text(inventory_ancestry(item)));
 }
 
 static int add_at_home(struct restore *restore, const struct inventory_item *snapshot)
@@ -86,7 +87,7 @@ static int add_at_home(struct restore *restore, const struct inventory_item *sna
 		inventory_record(&restore->inventory, snapshot->volume);
 	const char *machine = choice_machine(record, snapshot);
 	_cleanup_free_ char *hint = NULL;
-	int code = check_descent(restore, snapshot);
+	int code = check_ancestry(restore, snapshot);
 
 	if (code)
 		return code;
@@ -114,7 +115,7 @@ static int64_t epoch_of(const struct restore *restore, const struct fill *fill)
 
 		if (streq(item->volume, fill->volume) && streq(item->machine, fill->from) &&
 		    item->generation == fill->generation)
-			return descent_epoch(item->copy);
+			return ancestry_epoch(item->copy);
 	}
 	return 0;
 }
@@ -401,7 +402,7 @@ static int check_standby(struct restore *restore, const char *ns, const char *se
 	}
 	*machine = item->machine;
 	add_loss(restore, item);
-	return check_descent(restore, item);
+	return check_ancestry(restore, item);
 }
 
 /* `volumes` is the service's group, and `machine` may be NULL. */
@@ -414,23 +415,24 @@ static int add_standbys(struct restore *restore, const char *ns, const struct se
 					      .volume = volumes[0],
 					      .head = head,
 					      .record = head_volume(head, volumes[0], NULL) };
-	_cleanup_free_ struct salvage_machine *machines = NULL;
-	struct salvage salvage = advice_salvage(&restore->inventory, &first, NULL, &machines);
-	struct salvage_choice choice = { .service = service };
+	_cleanup_free_ struct copy_holder *machines = NULL;
+	struct copy_search search =
+		advice_copy_search(&restore->inventory, &first, NULL, &machines);
+	struct ranked_copy choice = { .service = service };
 	int code = 0;
 
-	salvage.manifest = task->manifest;
-	choice.machine = salvage_failover_machine(&salvage, service);
+	search.manifest = task->manifest;
+	choice.machine = copy_ranking_failover_machine(&search, service);
 	if (!machine && choice.machine)
 		machine = choice.machine->member->id;
 	for (; !code && *volumes; volumes++)
 		code = check_standby(restore, ns, service->name, *volumes, &machine);
 	if (code)
 		return code;
-	for (size_t i = 0; i < salvage.n_machines; i++)
+	for (size_t i = 0; i < search.n_machines; i++)
 		if (streq(machines[i].member->id, machine))
 			choice.machine = &machines[i];
-	task->fills = salvage_fills(&salvage, &choice, &task->n_fills);
+	task->fills = copy_ranking_fills(&search, &choice, &task->n_fills);
 	return 0;
 }
 
@@ -449,7 +451,7 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 	if (code)
 		return code;
 	manifest = restore.filling.release->manifest;
-	volumes = salvage_group(manifest, manifest_service(manifest, service));
+	volumes = copy_ranking_group(manifest, manifest_service(manifest, service));
 	if (!volumes)
 		return session_refuse(FAILURE_NOT_FOUND, show, "cannot %s: %s", restore.what,
 				      manifest_service(manifest, service)

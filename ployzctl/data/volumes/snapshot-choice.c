@@ -21,7 +21,7 @@ bool choice_is_named(const struct inventory *inventory, const struct inventory_i
 
 bool choice_needs_generation(const struct inventory_item *item)
 {
-	return item->state == ITEM_STANDBY && inventory_descent(item) != DESCENT_ANCESTOR;
+	return item->state == ITEM_STANDBY && inventory_ancestry(item) != ANCESTRY_ANCESTOR;
 }
 
 /* The volume stays on its machine, unless that has been removed. */
@@ -45,7 +45,7 @@ const struct inventory_item *choice_of_deploy(const struct inventory *inventory,
 
 		if (capture && capture->kind == CAPTURE_DEPLOY &&
 		    (deploy ? streq(item->copy->deploy, deploy) : capture->revision == revision) &&
-		    (!found || descent_is_newer(item->copy, found->copy)))
+		    (!found || ancestry_is_newer(item->copy, found->copy)))
 			found = item;
 	}
 	return found;

@@ -58,7 +58,7 @@ struct ps_listing {
 		bool unknown; /* `instance` is only the last report */
 	} *rows;	      /* sorted by namespace, service and slot */
 	size_t n_rows;
-	struct census census;
+	struct workload workload;
 };
 /* The caller clears `ret` in every case. Returns like await_answer(). */
 int ps_gather(struct ployzctl *ctl, const char *ns, struct ps_listing *ret,

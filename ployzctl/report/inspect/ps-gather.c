@@ -4,7 +4,7 @@
 
 static void add(struct ps_listing *listing, const char *machine, const struct instance *instance)
 {
-	const struct slot_state state = shortfall_state(&listing->census, machine, instance->id);
+	const struct slot_state state = workload_state(&listing->workload, machine, instance->id);
 	struct instance_row *row;
 
 	if (listing->ns && !streq(listing->ns, instance->ns))
@@ -69,7 +69,7 @@ static void add_unlisted(struct ps_listing *listing, const struct head *head,
 			 const struct head_service *service, const struct slot *slot)
 {
 	const struct slot_state state =
-		shortfall_state(&listing->census, slot->machine, slot->instance);
+		workload_state(&listing->workload, slot->machine, slot->instance);
 	const struct instance gone = {
 		.id = slot->instance,
 		.ns = head->ns,
@@ -122,15 +122,15 @@ int ps_gather(struct ployzctl *ctl, const char *ns, struct ps_listing *ret, stru
 	if (r < 0)
 		return r;
 	ret->ns = ns;
-	ret->census = (struct census){ .ctl = ctl,
-				       .snapshot = ret->snapshot,
-				       .ns = ns,
-				       .leftovers = true,
-				       .wait_usec = REQUEST_USEC };
-	if (census_take(&ret->census) < 0)
+	ret->workload = (struct workload){ .ctl = ctl,
+					   .snapshot = ret->snapshot,
+					   .ns = ns,
+					   .leftovers = true,
+					   .wait_usec = REQUEST_USEC };
+	if (workload_gather(&ret->workload) < 0)
 		return -EINTR;
-	for (size_t i = 0; i < ret->census.n_responses; i++)
-		add_response(ret, &ret->census.responses[i]);
+	for (size_t i = 0; i < ret->workload.n_responses; i++)
+		add_response(ret, &ret->workload.responses[i]);
 	each_slot(ret, add_unlisted);
 	if (ns && !ret->n_rows && !snapshot_head(ret->snapshot, ns)) {
 		namespace_unknown(ns, failure);
@@ -162,6 +162,6 @@ void ps_clear(struct ps_listing *listing)
 		instance_free(listing->rows[i].instance);
 	}
 	free(listing->rows);
-	census_clear(&listing->census);
+	workload_clear(&listing->workload);
 	snapshot_free(listing->snapshot);
 }

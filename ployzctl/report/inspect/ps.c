@@ -106,5 +106,5 @@ int verb_ps(struct ployzctl *ctl, const struct command *command)
 		print_table(&listing);
 	for (size_t i = 0; ctl->options.json && i < listing.n_rows; i++)
 		session_json_value(ps_json(&listing, &listing.rows[i]));
-	return census_report(&listing.census) ? EXIT_NO : EXIT_DONE;
+	return workload_report(&listing.workload) ? EXIT_NO : EXIT_DONE;
 }

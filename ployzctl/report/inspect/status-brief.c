@@ -79,8 +79,8 @@ char *status_daemons_text(const struct status *status, const char *machine)
 	return xstrdup(reports ? "report problems" : STATUS_DAEMONS_OK);
 }
 
-static void count_slots(const struct census *census, const struct head *head, const char *machine,
-			struct tally *tally)
+static void count_slots(const struct workload *workload, const struct head *head,
+			const char *machine, struct tally *tally)
 {
 	for (size_t i = 0; i < head->n_services; i++)
 		for (size_t k = 0; k < head->services[i].n_slots; k++) {
@@ -89,7 +89,7 @@ static void count_slots(const struct census *census, const struct head *head, co
 			if (!streq(slot->machine, machine))
 				continue;
 			tally->wanted++;
-			tally->ready += shortfall_state(census, machine, slot->instance).ready;
+			tally->ready += workload_state(workload, machine, slot->instance).ready;
 		}
 }
 
@@ -111,7 +111,7 @@ static void add_machine(struct brief *brief, const char *id, bool merge)
 	};
 
 	for (size_t i = 0; i < brief->n_namespaces; i++)
-		count_slots(&status->census, brief->namespaces[i].head, id, &row.tally);
+		count_slots(&status->workload, brief->namespaces[i].head, id, &row.tally);
 	for (size_t i = 0; merge && i < brief->n_machines; i++)
 		if (is_alike(&brief->machines[i], &row)) {
 			strv_push(&brief->machines[i].ids, xstrdup(id));
@@ -149,7 +149,7 @@ static void print_machines(const struct brief *brief)
 static void add_namespace(struct brief *brief, const struct head *head)
 {
 	struct namespace_row row = { head,
-				     shortfall_namespace(&brief->status->census, head, NULL) };
+				     readiness_namespace(&brief->status->workload, head, NULL) };
 
 	if (!head->n_services && !head->open)
 		return;

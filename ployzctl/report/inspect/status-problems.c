@@ -88,7 +88,7 @@ static void print_group(const struct problem_group *group, uint64_t now_usec)
 static void print_notes(const struct status *status, struct problem_list *notes)
 {
 	status_notes(status, notes);
-	if (!status->lacks_key && !status->leaderless && spares_note(&status->census, notes) < 0)
+	if (!status->lacks_key && !status->leaderless && spares_note(&status->workload, notes) < 0)
 		return;
 	if (!status->ctl->options.json) {
 		status_list_notes(notes, true);

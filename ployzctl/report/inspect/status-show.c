@@ -39,7 +39,8 @@ static void add_namespace(const struct status *status, const struct head *head, 
 
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
-		const struct tally tally = shortfall_service(&status->census, head, service, NULL);
+		const struct tally tally =
+			readiness_service(&status->workload, head, service, NULL);
 		_cleanup_free_ char *ready = xasprintf("%zu/%zu", tally.ready, tally.wanted);
 
 		table_row(table, ns, revision, service->name, ready, head->operator_, age, open);
@@ -229,15 +230,15 @@ static void print_leases(const struct status *status)
 
 static void print_standbys(const struct status *status)
 {
-	for (size_t i = 0; i < status->census.n_standbys; i++) {
-		const struct standby *standby = &status->census.standbys[i];
+	for (size_t i = 0; i < status->workload.n_standbys; i++) {
+		const struct standby *standby = &status->workload.standbys[i];
 		_cleanup_free_ char *age =
 			standby->copy->capture
 				? age_of(standby->copy->capture->taken, status->now_usec)
 				: NULL;
 
-		if (descent_is_standby(shortfall_record(&status->census, standby->copy),
-				       standby->copy))
+		if (ancestry_is_standby(readiness_record(&status->workload, standby->copy),
+					standby->copy))
 			terminal_line(stdout,
 				      "  standby of volume %s/%s: on machine %s, taken %s ago",
 				      standby->copy->ns, standby->copy->volume, standby->machine,
@@ -351,7 +352,7 @@ static json_t *readiness_json(const struct status *status)
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
-		shortfall_json(&status->census, status->snapshot->heads[i].head, list);
+		readiness_json(&status->workload, status->snapshot->heads[i].head, list);
 	return list;
 }
 

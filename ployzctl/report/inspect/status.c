@@ -22,15 +22,15 @@ static void print_untested(const struct status *status)
 }
 
 /* An engine that stays silent is a problem of its agentd. */
-static void print_slow(const struct census *census)
+static void print_slow(const struct workload *workload)
 {
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (census->responses[i].slow && census->responses[i].contact == CONTACT_FACTS)
+	for (size_t i = 0; i < workload->n_responses; i++)
+		if (workload->responses[i].slow && workload->responses[i].contact == CONTACT_FACTS)
 			terminal_line(
 				stderr,
 				"warning: machine %s is slow: its container engine has not listed "
 				"the containers in time; run `ployzctl top` to see the load",
-				census->responses[i].machine);
+				workload->responses[i].machine);
 }
 
 static void print_text(const struct status *status, const struct problem_list *problems)
@@ -86,7 +86,7 @@ static int report(struct ployzctl *ctl, bool doctor)
 			      "operator key is required");
 	else
 		print_untested(&status);
-	print_slow(&status.census);
+	print_slow(&status.workload);
 	return problems->n_problems ? EXIT_NO : EXIT_DONE;
 }
 

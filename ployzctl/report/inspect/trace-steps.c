@@ -39,7 +39,7 @@ struct judging {
 	const struct head_route *route;
 	const struct head_service *service;  /* NULL if the request needs no instance */
 	const struct cert_view *certificate; /* NULL if certd has not listed one for the request */
-	size_t ready, probed, unknown;	     /* instances, according to the census */
+	size_t ready, probed, unknown;	     /* instances, according to the workload */
 	bool routed, unrouted; /* a gateway has a ready instance; a gateway has none */
 	bool falls_back;       /* a gateway uses unready instances */
 	struct trace *trace;
@@ -408,7 +408,7 @@ static struct slot_state state_of(const struct judging *j, const struct slot *sl
 {
 	if (is_paused(j, slot))
 		return (struct slot_state){ .label = "is paused" };
-	return shortfall_state(&j->in->census, slot->machine, slot->instance);
+	return workload_state(&j->in->workload, slot->machine, slot->instance);
 }
 
 static bool takes_requests(const struct slot_state *state)
@@ -474,7 +474,7 @@ static void check_instances(struct judging *j)
 	const struct head_service *service = j->service;
 	const size_t running = j->ready + j->probed;
 
-	shortfall_service(&j->in->census, j->head, service, &problems);
+	readiness_service(&j->in->workload, j->head, service, &problems);
 	j->step = STEP_INSTANCE;
 	if (!service->n_slots)
 		add(j, TRACE_FAILED,

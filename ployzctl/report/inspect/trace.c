@@ -42,11 +42,11 @@ static int ask_daemons(struct ployzctl *ctl, const struct snapshot *snapshot,
 			 REQUEST_USEC);
 	for (char **machine = machines; machine && *machine; machine++)
 		answers_ask_status(ctl, &input->agentds, *machine, "agentd", REQUEST_USEC);
-	input->census = (struct census){ .snapshot = snapshot,
-					 .ns = choice->served.head->ns,
-					 .ctl = ctl,
-					 .wait_usec = REQUEST_USEC };
-	if (!choice->served.route->options.redirect && census_take(&input->census) < 0)
+	input->workload = (struct workload){ .snapshot = snapshot,
+					     .ns = choice->served.head->ns,
+					     .ctl = ctl,
+					     .wait_usec = REQUEST_USEC };
+	if (!choice->served.route->options.redirect && workload_gather(&input->workload) < 0)
 		return -EINTR;
 	return await_answers(ctl, &input->certd) ?: await_answers(ctl, &input->gateways) ?:
  await_answers(ctl, &input->agentds);
@@ -54,7 +54,7 @@ static int ask_daemons(struct ployzctl *ctl, const struct snapshot *snapshot,
 
 static void input_clear(struct trace_input *input)
 {
-	census_clear(&input->census);
+	workload_clear(&input->workload);
 	answers_clear(&input->agentds);
 	answers_clear(&input->gateways);
 	answers_clear(&input->certd);

@@ -80,7 +80,7 @@ struct trace_input {
 	struct answers certd;	 /* one answer, whose value is a struct cert_list */
 	struct answers gateways; /* the value of each is a struct route_list */
 	struct answers agentds;	 /* the status of each, for its paused containers */
-	struct census census;
+	struct workload workload;
 };
 /* The caller owns the result. */
 struct trace *trace_judge(const struct trace_input *input);

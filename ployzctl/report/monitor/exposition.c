@@ -143,7 +143,7 @@ static bool is_standby(const struct page *page, const json_t *json)
 	json_array_foreach (json_object_get(intent, "namespaces"), i, each)
 		if (!head && streq(text_of(each, "namespace"), copy->ns))
 			codec_decode_new(&head_schema, each, CODEC_LENIENT, (void **)&head, NULL);
-	return descent_is_standby(head ? head_volume(head, copy->volume, NULL) : NULL, copy);
+	return ancestry_is_standby(head ? head_volume(head, copy->volume, NULL) : NULL, copy);
 }
 
 static void add_daemon(struct page *page, const json_t *observed)

@@ -22,27 +22,28 @@ static bool has_volumes(const struct snapshot *snapshot, const char *ns)
 /* Unlike inventory_gather(), this does not wait again for a machine that has just been silent. */
 static void ask_copies(const struct status *status, const char *ns, struct answers *answers)
 {
-	const struct census *census = &status->census;
+	const struct workload *workload = &status->workload;
 	const struct volume_list request = { .ns = (char *)ns };
 
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
+	for (size_t i = 0; i < workload->n_responses; i++)
+		if (!workload->responses[i].error ||
+		    workload->responses[i].contact == CONTACT_FACTS)
 			answers_ask(status->ctl, answers, SUBJECT_COPY_LIST,
-				    census->responses[i].machine, &request, status->wait_usec);
+				    workload->responses[i].machine, &request, status->wait_usec);
 }
 
 static int take_copies(const struct status *status, const char *ns, struct answers *answers,
 		       struct inventory *inventory)
 {
-	const struct census *census = &status->census;
+	const struct workload *workload = &status->workload;
 
 	if (await_answers(status->ctl, answers) < 0)
 		return -EINTR;
-	for (size_t i = 0, asked = 0; i < census->n_responses; i++) {
+	for (size_t i = 0, asked = 0; i < workload->n_responses; i++) {
 		struct inventory_machine *machine =
 			array_add(inventory->machines, inventory->n_machines);
 
-		machine->id = xstrdup(census->responses[i].machine);
+		machine->id = xstrdup(workload->responses[i].machine);
 		if (asked < answers->count && streq(answers->items[asked].machine, machine->id)) {
 			machine->listed = steal(answers->items[asked].value);
 			asked++;
@@ -72,7 +73,7 @@ static int read_traffic(const struct status *status, const char *ns, struct over
 	if (!ret->namespaces)
 		return 0;
 	request.namespaces = ret->namespaces;
-	ret->partial = strv_count(gateways) < status->census.n_responses;
+	ret->partial = strv_count(gateways) < status->workload.n_responses;
 	traffic_ask(status->ctl, &ret->answers, gateways, &request, status->wait_usec);
 	return await_answers(status->ctl, &ret->answers);
 }

@@ -61,15 +61,15 @@ static void add_machine(struct overview *overview, const struct status *status,
 
 /* --- services */
 
-static void add_service(struct overview *overview, const struct census *census,
+static void add_service(struct overview *overview, const struct workload *workload,
 			const struct head *head, const struct head_service *service,
 			struct overview_namespace *sum)
 {
-	const struct release *release = map_get(&census->releases, head->ns);
+	const struct release *release = map_get(&workload->releases, head->ns);
 	const struct service *spec = release && release->manifest
 					     ? manifest_service(release->manifest, service->name)
 					     : NULL;
-	const struct tally tally = shortfall_service(census, head, service, NULL);
+	const struct tally tally = readiness_service(workload, head, service, NULL);
 	struct overview_service item = {
 		.ns = xstrdup(head->ns),
 		.name = xstrdup(service->name),
@@ -85,7 +85,7 @@ static void add_service(struct overview *overview, const struct census *census,
 		strv_push_unique(&item.machines, xstrdup(slot->machine));
 		if (tally.ready < tally.wanted)
 			item.observed_unknown +=
-				shortfall_state(census, slot->machine, slot->instance).unknown;
+				workload_state(workload, slot->machine, slot->instance).unknown;
 	}
 	item.n_machines = (int64_t)strv_count(item.machines);
 	sum->replicas += item.replicas;
@@ -151,12 +151,12 @@ static void add_snapshots(struct overview_volume *volume, const struct inventory
 	for (const struct inventory_item *item = record;
 	     item < end && streq(item->ns, record->ns) && streq(item->volume, record->volume);
 	     item++) {
-		if (item->state != ITEM_SNAPSHOT || inventory_descent(item) != DESCENT_ANCESTOR ||
+		if (item->state != ITEM_SNAPSHOT || inventory_ancestry(item) != ANCESTRY_ANCESTOR ||
 		    (record->record->mode == VOLUME_SHARED &&
 		     !streq(item->machine, record->machine)))
 			continue;
 		volume->observed_snapshots++;
-		if (!newest || descent_is_newer(item->copy, newest))
+		if (!newest || ancestry_is_newer(item->copy, newest))
 			newest = item->copy;
 	}
 	volume->observed_snapshots_unknown = record->state == ITEM_UNREACHABLE;
@@ -166,19 +166,19 @@ static void add_snapshots(struct overview_volume *volume, const struct inventory
 	}
 }
 
-static void add_standby(struct overview_volume *volume, const struct census *census,
+static void add_standby(struct overview_volume *volume, const struct workload *workload,
 			const struct head_volume *record)
 {
-	const struct standby *standby = shortfall_standby(census, volume->ns, record);
+	const struct standby *standby = readiness_standby(workload, volume->ns, record);
 
 	if (standby) {
 		volume->observed_standby = xstrdup(standby->machine);
 		volume->observed_standby_at = xstrdup(standby->copy->capture->taken);
 		return;
 	}
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (census->responses[i].contact < CONTACT_FACTS &&
-		    strv_contains(record->standbys, census->responses[i].machine))
+	for (size_t i = 0; i < workload->n_responses; i++)
+		if (workload->responses[i].contact < CONTACT_FACTS &&
+		    strv_contains(record->standbys, workload->responses[i].machine))
 			volume->observed_standby_unknown = true;
 }
 
@@ -197,7 +197,7 @@ static void add_volume(struct overview *overview, const struct status *status,
 	};
 	struct offsite_copy backup = { 0 };
 
-	add_standby(&volume, &status->census, item->record);
+	add_standby(&volume, &status->workload, item->record);
 	add_snapshots(&volume, inventory, item);
 	if (item->record && offsite_is_earlier(status->offsite, item->ns, item->record))
 		volume.status_offsite_unknown = true;
@@ -226,7 +226,7 @@ static void add_namespace(struct overview *overview, const struct status *status
 	};
 
 	for (size_t i = 0; i < head->n_services; i++)
-		add_service(overview, &status->census, head, &head->services[i], &item);
+		add_service(overview, &status->workload, head, &head->services[i], &item);
 	for (size_t i = 0; i < head->n_routes; i++)
 		add_route(overview, status, traffic, head->ns, &head->routes[i]);
 	overview->totals.namespaces++;

@@ -33,8 +33,8 @@ static json_t *machines_of(const struct status *status)
 			json_object_get(machine, observed->answer ? "answering" : "silent"),
 			json_string(observed->daemon));
 	}
-	for (size_t i = 0; i < status->census.n_responses; i++) {
-		const struct response *response = &status->census.responses[i];
+	for (size_t i = 0; i < status->workload.n_responses; i++) {
+		const struct response *response = &status->workload.responses[i];
 
 		if (response->error && response->contact != CONTACT_FACTS)
 			json_object_set_new(json_object_get(machines, response->machine), "blind",

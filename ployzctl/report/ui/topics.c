@@ -234,11 +234,12 @@ static json_t *copies_json(const struct inventory *inventory)
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
-		const enum descent descent = inventory_descent(item);
+		const enum ancestry ancestry = inventory_ancestry(item);
 		json_t *json = inventory_json(item);
 
-		if (descent != DESCENT_ANCESTOR)
-			json_object_set_new(json, "unrelated", json_string(descent_text(descent)));
+		if (ancestry != ANCESTRY_ANCESTOR)
+			json_object_set_new(json, "unrelated",
+					    json_string(ancestry_text(ancestry)));
 		json_array_append_new(copies, json);
 	}
 	for (size_t i = 0; i < inventory->n_machines; i++)

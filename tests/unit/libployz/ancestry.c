@@ -12,25 +12,25 @@ static const struct head_volume record = {
 static const struct row {
 	const char *name;
 	int64_t epoch, generation, source;
-	enum descent expected;
+	enum ancestry expected;
 } rows[] = {
-	{ "a snapshot of a removed volume", 9, 10, 1, DESCENT_EARLIER },
-	{ "one from before the standby", 11, 12, 1, DESCENT_ANCESTOR },
-	{ "the standby of the failover", 20, 21, 1, DESCENT_ANCESTOR },
-	{ "a newer one that the failover has missed", 21, 22, 1, DESCENT_LOST },
-	{ "one from after the failover", 31, 32, 31, DESCENT_ANCESTOR },
-	{ "one of a copy that a restored store does not know", 41, 42, 40, DESCENT_LOST },
-	{ "an older agentd: of a removed volume", 0, 10, 0, DESCENT_EARLIER },
-	{ "an older agentd: the standby of the failover", 0, 21, 0, DESCENT_ANCESTOR },
-	{ "an older agentd: a newer one", 0, 22, 0, DESCENT_LOST },
+	{ "a snapshot of a removed volume", 9, 10, 1, ANCESTRY_EARLIER },
+	{ "one from before the standby", 11, 12, 1, ANCESTRY_ANCESTOR },
+	{ "the standby of the failover", 20, 21, 1, ANCESTRY_ANCESTOR },
+	{ "a newer one that the failover has missed", 21, 22, 1, ANCESTRY_LOST },
+	{ "one from after the failover", 31, 32, 31, ANCESTRY_ANCESTOR },
+	{ "one of a copy that a restored store does not know", 41, 42, 40, ANCESTRY_LOST },
+	{ "an older agentd: of a removed volume", 0, 10, 0, ANCESTRY_EARLIER },
+	{ "an older agentd: the standby of the failover", 0, 21, 0, ANCESTRY_ANCESTOR },
+	{ "an older agentd: a newer one", 0, 22, 0, ANCESTRY_LOST },
 };
 
-static enum descent descent_at(const struct head_volume *volume, const struct row *row)
+static enum ancestry ancestry_at(const struct head_volume *volume, const struct row *row)
 {
 	struct capture capture = { .epoch = row->epoch, .source = row->source };
 	const struct volume_copy copy = { .generation = row->generation, .capture = &capture };
 
-	return descent_of(volume, &copy);
+	return ancestry_of(volume, &copy);
 }
 
 static void check_order(void)
@@ -40,7 +40,7 @@ static void check_order(void)
 	const struct volume_copy a = { .generation = 9, .capture = &early };
 	const struct volume_copy b = { .generation = 7, .capture = &late };
 
-	ok(descent_is_newer(&b, &a) && !descent_is_newer(&a, &b),
+	ok(ancestry_is_newer(&b, &a) && !ancestry_is_newer(&a, &b),
 	   "the epoch decides, not the time");
 }
 
@@ -50,11 +50,11 @@ static void check_many_failovers(void)
 	bool all = true;
 
 	for (int64_t i = 1; i <= 3 * GAPS_MAX; i++)
-		descent_add_gap(volume, 10 * i, 10 * i + 5);
+		ancestry_add_gap(volume, 10 * i, 10 * i + 5);
 	for (int64_t i = 1; i <= 3 * GAPS_MAX; i++)
-		all &= descent_at(volume, &(struct row){ .epoch = 10 * i + 1 }) == DESCENT_LOST;
+		all &= ancestry_at(volume, &(struct row){ .epoch = 10 * i + 1 }) == ANCESTRY_LOST;
 	ok(all && volume->n_gaps == GAPS_MAX, "a record has few gaps, and forgets no lost write");
-	descent_add_gap(volume, 0, 500);
+	ancestry_add_gap(volume, 0, 500);
 	is_int((long long)volume->n_gaps, 1, "new data needs only one gap");
 }
 
@@ -62,22 +62,22 @@ static void check_restore(void)
 {
 	_cleanup_(head_volume_freep) struct head_volume *volume = codec_new(&head_volume_schema);
 
-	descent_add_gap(volume, 20, 30);
-	descent_add_ancestor(volume, 25);
+	ancestry_add_gap(volume, 20, 30);
+	ancestry_add_ancestor(volume, 25);
 	for (int64_t epoch = 24; epoch <= 26; epoch++)
-		is_int(descent_at(volume, &(struct row){ .epoch = epoch }),
-		       epoch == 25 ? DESCENT_ANCESTOR : DESCENT_LOST,
+		is_int(ancestry_at(volume, &(struct row){ .epoch = epoch }),
+		       epoch == 25 ? ANCESTRY_ANCESTOR : ANCESTRY_LOST,
 		       "a restore makes only its own snapshot an ancestor");
 }
 
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		is_int(descent_at(&record, &rows[i]), rows[i].expected, rows[i].name);
-	ok(descent_is_ahead(&record, 32) && !descent_is_ahead(&record, 31),
+		is_int(ancestry_at(&record, &rows[i]), rows[i].expected, rows[i].name);
+	ok(ancestry_is_ahead(&record, 32) && !ancestry_is_ahead(&record, 31),
 	   "only a later generation is ahead of the record");
-	ok(!descent_is_ahead(&(struct head_volume){ .generation = 1, .gaps = gaps, .n_gaps = 1 },
-			     8),
+	ok(!ancestry_is_ahead(&(struct head_volume){ .generation = 1, .gaps = gaps, .n_gaps = 1 },
+			      8),
 	   "a copy of a removed volume is not ahead");
 	check_order();
 	check_restore();

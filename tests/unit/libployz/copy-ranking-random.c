@@ -78,12 +78,12 @@ static void fail_over(struct world *world, size_t to)
 	for (size_t i = listed->n_copies; i-- > 0;) {
 		const struct volume_copy *copy = &listed->copies[i];
 
-		if (!descent_is_standby(world->record, copy) ||
-		    descent_epoch(copy) + 1 == world->epoch || world->record->n_gaps == GAPS_MAX)
+		if (!ancestry_is_standby(world->record, copy) ||
+		    ancestry_epoch(copy) + 1 == world->epoch || world->record->n_gaps == GAPS_MAX)
 			continue;
 		move(world, to, COPY_LIVE);
-		descent_add_gap(world->record, descent_epoch(copy), world->epoch);
-		descent_set_rewound(world->record, descent_epoch(copy), world->epoch);
+		ancestry_add_gap(world->record, ancestry_epoch(copy), world->epoch);
+		ancestry_set_rewound(world->record, ancestry_epoch(copy), world->epoch);
 		world->live = world->writes[copy->generation];
 		return;
 	}
@@ -120,31 +120,30 @@ static void step(struct world *world)
 /* --- the judgement */
 
 /* The volume's machine is lost. The list of machines begins with `first`. */
-static struct salvage_choice *rank(struct world *world, size_t first, size_t *ret_count)
+static struct ranked_copy *rank(struct world *world, size_t first, size_t *ret_count)
 {
 	struct offsite_saved saved = { .ns = world->head->ns,
 				       .copies = &world->backup,
 				       .n_copies = 1 };
 	const struct offsite_state offsite = { .saved = &saved, .n_saved = world->saved != 0 };
-	struct salvage_machine machines[MACHINES];
+	struct copy_holder machines[MACHINES];
 
 	for (size_t i = 0; i < MACHINES; i++) {
 		const size_t at = (first + i) % MACHINES;
 
-		machines[i] =
-			(struct salvage_machine){ &world->members[at],
-						  at == world->home ? NULL : &world->lists[at] };
+		machines[i] = (struct copy_holder){ &world->members[at],
+						    at == world->home ? NULL : &world->lists[at] };
 	}
-	return salvage_rank(&(struct salvage){ .head = world->head,
-					       .volume = "data",
-					       .record = world->record,
-					       .machines = machines,
-					       .n_machines = MACHINES,
-					       .offsite = &offsite },
-			    ret_count);
+	return copy_ranking_list(&(struct copy_search){ .head = world->head,
+							.volume = "data",
+							.record = world->record,
+							.machines = machines,
+							.n_machines = MACHINES,
+							.offsite = &offsite },
+				 ret_count);
 }
 
-static uint64_t writes_of(const struct world *world, const struct salvage_choice *choice)
+static uint64_t writes_of(const struct world *world, const struct ranked_copy *choice)
 {
 	return choice->copy ? world->writes[choice->copy->generation] : world->saved;
 }
@@ -153,8 +152,7 @@ static uint64_t writes_of(const struct world *world, const struct salvage_choice
 static const char *judge(struct world *world)
 {
 	size_t count = 0, n_rotated = 0, expected = world->saved != 0;
-	struct salvage_choice *choices = rank(world, 0, &count),
-			      *rotated = rank(world, 2, &n_rotated);
+	struct ranked_copy *choices = rank(world, 0, &count), *rotated = rank(world, 2, &n_rotated);
 	const char *wrong = NULL;
 
 	for (size_t i = 0; i < MACHINES; i++)
@@ -168,11 +166,11 @@ static const char *judge(struct world *world)
 			wrong = "the order of the machines matters";
 		else if (i && (writes & world->live & ~writes_of(world, &choices[i - 1])))
 			wrong = "a later copy has a write that an earlier one lacks";
-		else if ((writes & ~world->live) && choices[i].descent != DESCENT_LOST)
+		else if ((writes & ~world->live) && choices[i].ancestry != ANCESTRY_LOST)
 			wrong = "discarded writes are not named";
 	}
-	salvage_choices_free(choices, count);
-	salvage_choices_free(rotated, n_rotated);
+	ranked_copies_free(choices, count);
+	ranked_copies_free(rotated, n_rotated);
 	return wrong;
 }
 

@@ -286,7 +286,7 @@ static void test_row(const struct row *row, int64_t epoch)
 	_cleanup_free_ char *offer = NULL;
 	struct member members[ARRAY_SIZE(ids)];
 	struct volume_listed *lists[ARRAY_SIZE(ids)] = { NULL };
-	struct salvage_machine machines[ARRAY_SIZE(ids)];
+	struct copy_holder machines[ARRAY_SIZE(ids)];
 	struct offsite_volume backup = { .name = (char *)"data", .at_s = 30, .epoch = epoch };
 	struct offsite_saved saved = { .ns = head->ns, .copies = &backup, .n_copies = 1 };
 	const struct offsite_state offsite = { .saved = &saved, .n_saved = epoch >= 0 };
@@ -303,11 +303,11 @@ static void test_row(const struct row *row, int64_t epoch)
 		if (lists[i] && strstr(copies, "'bytes'"))
 			lists[i]->free_bytes = 1 << 20;
 		if (copies)
-			machines[count++] = (struct salvage_machine){ &members[i], lists[i] };
+			machines[count++] = (struct copy_holder){ &members[i], lists[i] };
 	}
-	offer = salvage_offer(&(struct salvage){ head, "data", head_volume_at(head, 0), manifest,
-						 machines, count, &offsite, epoch == NOT_KNOWN,
-						 false });
+	offer = copy_ranking_offer(&(struct copy_search){ head, "data", head_volume_at(head, 0),
+							  manifest, machines, count, &offsite,
+							  epoch == NOT_KNOWN, false });
 	is(offer ?: "none", row->expected ?: "none", row->name);
 	for (size_t i = 0; i < ARRAY_SIZE(ids); i++)
 		volume_listed_free(lists[i]);

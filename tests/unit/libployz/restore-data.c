@@ -42,14 +42,14 @@ static const struct volume_listed *copies_parse(struct copies *copies, const cha
 	return &copies->listed;
 }
 
-static void put_choice(struct strbuf *result, const struct refit_input *input)
+static void put_choice(struct strbuf *result, const struct restore_placement_input *input)
 {
-	static const char *const kinds[] = {
-		[REFIT_BACKUP] = "backup", [REFIT_STANDBY] = "copy", [REFIT_EMPTY] = "empty"
-	};
+	static const char *const kinds[] = { [RESTORE_DATA_BACKUP] = "backup",
+					     [RESTORE_DATA_STANDBY] = "copy",
+					     [RESTORE_DATA_EMPTY] = "empty" };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct refit_data data = { 0 };
-	const int r = refit_choose_data(input, "data", &data, &failure);
+	struct restore_data data = { 0 };
+	const int r = restore_data_choose(input, "data", &data, &failure);
 
 	if (r < 0) {
 		_cleanup_(strv_freep) char **parts = strv_split(failure.hint, "`");
@@ -122,7 +122,7 @@ static void decide_data(const struct words *options, const char *const *input,
 			struct strbuf *result)
 {
 	struct copies a, b;
-	const struct salvage_machine machines[] = {
+	const struct copy_holder machines[] = {
 		{ &(struct member){ .id = "a" },
 		  word(options, "silent") ? NULL : copies_parse(&a, input[1]) },
 		{ &(struct member){ .id = "b" }, copies_parse(&b, input[2]) },
@@ -134,22 +134,24 @@ static void decide_data(const struct words *options, const char *const *input,
 				      .uncommitted = word(options, "uncommitted"),
 				      .unsaved = word(options, "unsaved") };
 	const struct head head = { .ns = "shop", .volumes = &record, .n_volumes = 1 };
-	const struct refit_backup backup = { .volume = word(options, "saved"),
-					     .snapshot = word(options, "download") };
-	const struct refit_data chosen = { .kind = REFIT_STANDBY,
-					   .data = { .volume = word(options, "chosen"),
-						     .snapshot = "chosen" } };
-	const struct refit_input refit = { .head = word(options, "new") ? NULL : &head,
-					   .manifest = &(struct manifest){ .ns = "shop" },
-					   .volume = word(options, "named"),
-					   .chosen = chosen.data.volume ? &chosen : NULL,
-					   .n_chosen = 1,
-					   .backups = &backup,
-					   .n_backups = 1,
-					   .machines = machines,
-					   .n_machines = ARRAY_SIZE(machines) };
+	const struct restore_data_backup backup = { .volume = word(options, "saved"),
+						    .snapshot = word(options, "download") };
+	const struct restore_data chosen = { .kind = RESTORE_DATA_STANDBY,
+					     .data = { .volume = word(options, "chosen"),
+						       .snapshot = "chosen" } };
+	const struct restore_placement_input placement = {
+		.head = word(options, "new") ? NULL : &head,
+		.manifest = &(struct manifest){ .ns = "shop" },
+		.volume = word(options, "named"),
+		.chosen = chosen.data.volume ? &chosen : NULL,
+		.n_chosen = 1,
+		.backups = &backup,
+		.n_backups = 1,
+		.machines = machines,
+		.n_machines = ARRAY_SIZE(machines)
+	};
 
-	put_choice(result, &refit);
+	put_choice(result, &placement);
 }
 
 static const struct row snapshot_rows[] = {
@@ -164,11 +166,13 @@ static void decide_snapshot(const struct words *options, const char *const *inpu
 			    struct strbuf *result)
 {
 	struct copies copies;
-	const struct salvage_machine machine = { NULL, copies_parse(&copies, input[1]) };
-	const struct refit_input refit = { .manifest = &(struct manifest){ .ns = "shop" } };
-	const struct refit_data data = { .data = { .volume = "data", .snapshot = "x" },
-					 .standby = word(options, "first") ? copies.items : NULL };
-	const struct volume_copy *found = refit_snapshot(&refit, &data, &machine);
+	const struct copy_holder machine = { NULL, copies_parse(&copies, input[1]) };
+	const struct restore_placement_input placement = { .manifest = &(struct manifest){
+								   .ns = "shop" } };
+	const struct restore_data data = { .data = { .volume = "data", .snapshot = "x" },
+					   .standby =
+						   word(options, "first") ? copies.items : NULL };
+	const struct volume_copy *found = restore_data_snapshot(&placement, &data, &machine);
 
 	if (found)
 		put_number(result, "", found->generation);

@@ -102,29 +102,29 @@ static int make_plan(const struct manifest *manifest, const struct fill *fills, 
 	return r;
 }
 
-static char *outcome(const struct refit_input *input)
+static char *outcome(const struct restore_placement_input *input)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(refit_clear) struct refit refit = { 0 };
+	_cleanup_(restore_placement_clear) struct restore_placement placement = { 0 };
 	_cleanup_(strv_freep) char **parts = NULL;
 
-	if (refit_volumes(input, &refit, &failure) < 0)
+	if (restore_placement_choose(input, &placement, &failure) < 0)
 		return steal(failure.message);
-	for (size_t i = 0; i < refit.n_fills; i++) {
-		const struct fill *fill = &refit.fills[i].fill;
+	for (size_t i = 0; i < placement.n_fills; i++) {
+		const struct fill *fill = &placement.fills[i].fill;
 
 		strv_push(&parts,
 			  xasprintf("%s %s %s%s", fill->volume, fill->machine, fill->snapshot,
-				    refit.fills[i].present ? " present" : ""));
+				    placement.fills[i].present ? " present" : ""));
 	}
-	for (char **note = refit.notes; note && *note; note++)
+	for (char **note = placement.notes; note && *note; note++)
 		strv_push(&parts, xstrdup(*note));
 	return strv_join(parts, "; ");
 }
 
 static void check(const struct row *row)
 {
-	static const struct refit_backup backups[] = {
+	static const struct restore_data_backup backups[] = {
 		{ .volume = "data", VOLUME_BYTES, "offsite-b" },
 		{ .volume = "files", VOLUME_BYTES, "offsite-b" }
 	};
@@ -138,7 +138,7 @@ static void check(const struct row *row)
 	const struct volume_listed *listed[MACHINES] = { NULL, &large, small };
 	struct scene scene = { .assumed = from_text(&assumptions_schema, row->assumed ?: "{}") };
 	struct world *world = &scene.world;
-	struct salvage_machine machines[MACHINES];
+	struct copy_holder machines[MACHINES];
 	_cleanup_free_ char *got = NULL;
 
 	make_world(world, row->world);
@@ -148,18 +148,18 @@ static void check(const struct row *row)
 		world->head->volumes[i].unsaved =
 			!manifest_volume(manifest, world->head->volumes[i].name)->backup;
 	for (size_t i = 0; i < MACHINES; i++)
-		machines[i] = (struct salvage_machine){ .member = world->members[i],
-							.listed = world->views[i].probe ? listed[i]
-											: NULL };
-	got = outcome(&(struct refit_input){ .head = world->head,
-					     .manifest = manifest,
-					     .volume = row->whole ? NULL : "data",
-					     .backups = backups,
-					     .n_backups = row->whole ? 1 : 2,
-					     .machines = machines,
-					     .n_machines = MACHINES,
-					     .plan = make_plan,
-					     .userdata = &scene });
+		machines[i] =
+			(struct copy_holder){ .member = world->members[i],
+					      .listed = world->views[i].probe ? listed[i] : NULL };
+	got = outcome(&(struct restore_placement_input){ .head = world->head,
+							 .manifest = manifest,
+							 .volume = row->whole ? NULL : "data",
+							 .backups = backups,
+							 .n_backups = row->whole ? 1 : 2,
+							 .machines = machines,
+							 .n_machines = MACHINES,
+							 .plan = make_plan,
+							 .userdata = &scene });
 	is(*row->expected == '!' && strstr(got, row->expected + 1) ? row->expected : got,
 	   row->expected, row->name);
 	assumptions_free(scene.assumed);

@@ -288,9 +288,9 @@ static void test_hidden(void)
 		.n_observed = ARRAY_SIZE(observed),
 		.routes = &(struct observed_routes){ slot.machine, NULL },
 		.n_routes = 1,
-		.census = { .snapshot = &snapshot,
-			    .responses = &(struct response){ .machine = slot.machine },
-			    .n_responses = 1 },
+		.workload = { .snapshot = &snapshot,
+			      .responses = &(struct response){ .machine = slot.machine },
+			      .n_responses = 1 },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -211,7 +211,7 @@ static void test_row(const struct row *row)
 		.n_routes = 1,
 		.traffic = { .items = &(struct machine_answer){ .value = traffic },
 			     .count = row->error_age_ms || row->response_ms },
-		.census = { .snapshot = &snapshot, .responses = &response, .n_responses = 1 },
+		.workload = { .snapshot = &snapshot, .responses = &response, .n_responses = 1 },
 	};
 
 	traffic->ports[0].error_age_ms = row->error_age_ms;
@@ -220,9 +220,9 @@ static void test_row(const struct row *row)
 			(struct traffic_step){ .requests = 45, .total_ms = 45 * row->response_ms };
 	if (row->held)
 		both[0].state = INSTANCE_STOPPED;
-	map_put(&status.census.releases, "shop", &release);
+	map_put(&status.workload.releases, "shop", &release);
 	check(row, &status);
-	map_clear(&status.census.releases, NULL);
+	map_clear(&status.workload.releases, NULL);
 }
 
 int main(void)

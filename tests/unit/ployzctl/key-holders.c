@@ -70,7 +70,7 @@ int main(void)
 		_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
 		keyring_fill(&keyring, rows[i].entries);
-		custody_problems(&keyring, &list);
+		key_holders_problems(&keyring, &list);
 		for (size_t j = 0; j < list.n_problems; j++)
 			strbuf_printf(&text, "%s; %s\n", list.problems[j].what,
 				      list.problems[j].next);

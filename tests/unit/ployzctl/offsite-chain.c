@@ -56,7 +56,7 @@ static struct backup_list list_of(const struct writer *writer, const char *side)
 static void back_up(struct writer *writer, struct words *event)
 {
 	_cleanup_(backup_list_clear) struct backup_list list = list_of(writer, NULL);
-	_cleanup_(strv_freep) char **tags = NULL, **doomed = NULL;
+	_cleanup_(strv_freep) char **tags = NULL, **expired = NULL;
 	struct catalogue catalogue = { .id = event->text,
 				       .store = writer->origin.store,
 				       .cluster = "production",
@@ -77,8 +77,8 @@ static void back_up(struct writer *writer, struct words *event)
 		return;
 	backup_list_add(&list, catalogue.id, tags);
 	chain_record(&list, NULL, writer->state);
-	doomed = retention_decide(&list, &keep, &count);
-	for (char **id = doomed; id && *id; id++)
+	expired = retention_decide(&list, &keep, &count);
+	for (char **id = expired; id && *id; id++)
 		forget(*id);
 }
 
@@ -404,15 +404,15 @@ static const struct row rewind_rows[] = {
 static void decide_rewind(_unused_ const struct words *options, const char *const *input,
 			  struct strbuf *result)
 {
-	_cleanup_(strv_freep) char **doomed = NULL;
+	_cleanup_(strv_freep) char **expired = NULL;
 	_cleanup_(backup_list_clear) struct backup_list list = list_with(input[0]);
 	size_t count = 1;
 
-	doomed = retention_decide(&list, &(struct keep){ .counts[KEEP_LAST] = 1 }, &count);
+	expired = retention_decide(&list, &(struct keep){ .counts[KEEP_LAST] = 1 }, &count);
 	put(result, retention_rewound(&list));
-	for (char **id = doomed; id && *id; id++)
+	for (char **id = expired; id && *id; id++)
 		put(result, *id);
-	put(result, !doomed && count ? "miscounted" : NULL);
+	put(result, !expired && count ? "miscounted" : NULL);
 }
 
 int main(void)

@@ -73,7 +73,7 @@ static void add_namespace(struct catalogue *catalogue, char name, char outcome)
 		strv_push(&saved->lost, xstrdup(outcome == 'F' ? "files" : "disk"));
 	if (outcome == 'n') {
 		array_add(saved->head->volumes, saved->head->n_volumes)->name = xstrdup("data");
-		descent_add_gap(saved->head->volumes, 0, 9);
+		ancestry_add_gap(saved->head->volumes, 0, 9);
 	}
 	if (outcome != 'o')
 		*array_add(saved->head->services, saved->head->n_services) =
@@ -153,14 +153,14 @@ static char *contents(void)
 static bool apply(const struct keep *keep)
 {
 	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
-	_cleanup_(strv_freep) char **doomed = NULL;
+	_cleanup_(strv_freep) char **expired = NULL;
 	size_t removed = 0, before = 0;
 	bool valid = true;
 
 	read_list(&list);
 	before = list.count;
-	doomed = retention_decide(&list, keep, &removed);
-	for (char **id = doomed; id && *id; id++)
+	expired = retention_decide(&list, keep, &removed);
+	for (char **id = expired; id && *id; id++)
 		valid &= forget(*id);
 	read_list(&list);
 	return valid && list.count + removed == before;

@@ -121,10 +121,10 @@ static void *parse(const struct codec_schema *schema, const char *before, const 
 	return object;
 }
 
-static void add_response(struct census *census, const char *machine, char letter,
+static void add_response(struct workload *workload, const char *machine, char letter,
 			 const struct instances *facts)
 {
-	struct response *response = array_add(census->responses, census->n_responses);
+	struct response *response = array_add(workload->responses, workload->n_responses);
 	const struct agent_listed listed = { .instances = facts->instances,
 					     .n_instances =
 						     letter == 'n' ? 0 : facts->n_instances };
@@ -142,13 +142,13 @@ static void add_response(struct census *census, const char *machine, char letter
 		parse(&volume_listed_schema, "{'copies':[", letter == 'k' ? KEPT : "", "]}");
 }
 
-static char *describe(const struct census *census, const struct head *head)
+static char *describe(const struct workload *workload, const struct head *head)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
-	const struct tally tally = shortfall_namespace(census, head, &problems);
+	const struct tally tally = readiness_namespace(workload, head, &problems);
 	struct strbuf text = STRBUF_INIT;
 
-	shortfall_crowding(census, &problems);
+	readiness_crowding(workload, &problems);
 	strbuf_printf(&text, "%zu/%zu", tally.ready, tally.wanted);
 	for (size_t i = 0; i < problems.n_problems; i++)
 		strbuf_printf(&text, " / %s; %s", problems.problems[i].what,
@@ -173,7 +173,7 @@ static void check(const struct row *row)
 					   .n_members = MACHINES,
 					   .instances = &facts,
 					   .n_instances = 1 };
-	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_(workload_clear) struct workload workload = { .snapshot = &snapshot };
 	_cleanup_free_ char *text = NULL;
 
 	for (size_t i = 0; i < MACHINES; i++) {
@@ -185,15 +185,15 @@ static void check(const struct row *row)
 									    : MACHINE_ACTIVE };
 		members[i] = &records[i];
 		if (letter != 'x')
-			add_response(&census, ids[i], letter, &list);
+			add_response(&workload, ids[i], letter, &list);
 	}
 	if (row->spec)
-		map_put(&census.releases, "shop",
+		map_put(&workload.releases, "shop",
 			parse(&release_schema,
 			      "{'namespace':'shop','revision':7,'manifest':{'namespace':'shop',"
 			      "'services':{'db':{'image':'db'",
 			      row->spec, "}}}}"));
-	text = describe(&census, head);
+	text = describe(&workload, head);
 	is(text, row->expected, row->name);
 }
 
@@ -212,13 +212,13 @@ static void check_lost_standby(char letter, long long expected, const char *name
 					  .volume = head->volumes[0].name,
 					  .generation = head->volumes[0].generation,
 					  .guarded = true };
-	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_(workload_clear) struct workload workload = { .snapshot = &snapshot };
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 
-	add_response(&census, "m1", letter, &(struct instances){ .n_instances = 0 });
-	*array_add(census.standbys, census.n_standbys) =
+	add_response(&workload, "m1", letter, &(struct instances){ .n_instances = 0 });
+	*array_add(workload.standbys, workload.n_standbys) =
 		(struct standby){ xstrdup("m1"), codec_copy(&volume_copy_schema, &copy) };
-	shortfall_problems(&census, &problems);
+	readiness_problems(&workload, &problems);
 	is_int((long long)problems.n_problems, expected, name);
 }
 
@@ -240,11 +240,11 @@ static char *problem_of(const char *instance)
 	const struct snapshot snapshot = {
 		.members = &member, .n_members = 1, .machine_facts = &facts, .n_machine_facts = 1
 	};
-	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_(workload_clear) struct workload workload = { .snapshot = &snapshot };
 	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
 
-	add_response(&census, "m1", 'r', list);
-	shortfall_namespace(&census, head, &found);
+	add_response(&workload, "m1", 'r', list);
+	readiness_namespace(&workload, head, &found);
 	if (!found.n_problems)
 		return NULL;
 	return xasprintf("%s %s: %s | %s", found.problems->kind, found.problems->object,

@@ -79,10 +79,10 @@ static void add_schedule(struct timetable *timetable, size_t number, const char 
 	map_put(&timetable->rows, row->name, row);
 }
 
-static void add_standby(struct census *census, const char *volume, int64_t taken_s)
+static void add_standby(struct workload *workload, const char *volume, int64_t taken_s)
 {
 	_cleanup_free_ char *taken = time_format((uint64_t)taken_s * 1000000);
-	struct standby *standby = array_add(census->standbys, census->n_standbys);
+	struct standby *standby = array_add(workload->standbys, workload->n_standbys);
 
 	standby->machine = xstrdup("m2");
 	standby->copy =
@@ -116,16 +116,17 @@ static void check(const struct row *row)
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 	_cleanup_(strbuf_clear) struct strbuf objects = STRBUF_INIT;
 
-	map_put(&status.census.releases, "shop", parse(&release_schema, xstrdup(release)));
+	map_put(&status.workload.releases, "shop", parse(&release_schema, xstrdup(release)));
 	for (size_t i = 0; i < 2; i++) {
-		*array_add(status.census.responses, status.census.n_responses) = (struct response){
+		*array_add(status.workload.responses,
+			   status.workload.n_responses) = (struct response){
 			.machine = xstrdup(records[i].id),
 			.contact = i && row->state == SILENT ? CONTACT_SILENT : CONTACT_FACTS,
 		};
 		if (row->schedules[i])
 			add_schedule(&status.timetable, i, row->schedules[i]);
 		if (row->taken_s[i])
-			add_standby(&status.census, head->volumes[i].name, row->taken_s[i]);
+			add_standby(&status.workload, head->volumes[i].name, row->taken_s[i]);
 	}
 	status_schedule_problems(&status, &problems);
 	for (size_t i = 0; i < problems.n_problems; i++) {

@@ -53,9 +53,9 @@ static size_t shows(size_t machines, size_t namespaces, const char *part)
 		.snapshot = &snapshot,
 		.observed = observed,
 		.n_observed = machines,
-		.census = { .snapshot = &snapshot,
-			    .responses = responses,
-			    .n_responses = machines },
+		.workload = { .snapshot = &snapshot,
+			      .responses = responses,
+			      .n_responses = machines },
 	};
 	_cleanup_(strbuf_clear) struct strbuf line = STRBUF_INIT;
 	_cleanup_free_ char *text = NULL;

@@ -96,8 +96,9 @@ static void build(const char *leased, const char *routed)
 				  .n_observed = 2,
 				  .routes = &observed_routes,
 				  .n_routes = 1 };
-	status.census =
-		(struct census){ .snapshot = &snapshot, .responses = &response, .n_responses = 1 };
+	status.workload = (struct workload){ .snapshot = &snapshot,
+					     .responses = &response,
+					     .n_responses = 1 };
 }
 
 static void nothing(void)
@@ -161,8 +162,8 @@ static void standby_ahead(void)
 
 	head.volumes = &volume;
 	head.n_volumes = 1;
-	status.census.standbys = &standby;
-	status.census.n_standbys = 1;
+	status.workload.standbys = &standby;
+	status.workload.n_standbys = 1;
 }
 static void standby_recent(void)
 {
@@ -198,8 +199,8 @@ static void volumes_away(void)
 	head.n_uncommitted = 1;
 	both[0] = response;
 	both[1].machine = (char *)"m2";
-	status.census.responses = both;
-	status.census.n_responses = 2;
+	status.workload.responses = both;
+	status.workload.n_responses = 2;
 }
 static void machine_alone(void)
 {
@@ -251,7 +252,7 @@ static void daemon_elsewhere(void)
 static void machine_removed(void)
 {
 	member.life_cycle = MACHINE_REMOVED;
-	status.census.n_responses = 0;
+	status.workload.n_responses = 0;
 }
 static void self_removed(void)
 {

@@ -130,7 +130,7 @@ struct world {
 	struct agent_listed listed;
 	struct response response;
 	struct snapshot snapshot;
-	struct census census;
+	struct workload workload;
 	struct traffic_step steps[TRAFFIC_HISTORY_MS / TRAFFIC_SAMPLE_MS];
 	struct port_traffic port;
 	struct traffic busy, idle;
@@ -158,7 +158,7 @@ static void make_head(struct world *w, const struct row *row, char event)
 				 .open = event == 'o' ? &w->open : NULL };
 }
 
-static void make_census(struct world *w, const struct timeline *timeline, int64_t time_s)
+static void make_workload(struct world *w, const struct timeline *timeline, int64_t time_s)
 {
 	const char event = symbol_at(timeline, timeline->events, time_s);
 
@@ -174,9 +174,9 @@ static void make_census(struct world *w, const struct timeline *timeline, int64_
 		w->response.contact = CONTACT_LISTED;
 		w->response.listed = &w->listed;
 	}
-	w->census = (struct census){ .snapshot = &w->snapshot,
-				     .responses = &w->response,
-				     .n_responses = 1 };
+	w->workload = (struct workload){ .snapshot = &w->snapshot,
+					 .responses = &w->response,
+					 .n_responses = 1 };
 }
 
 /* Every request before the timeline has failed, as it may during the switch. */
@@ -221,9 +221,9 @@ static struct watch_sample sample_at(struct world *w, const struct row *row,
 
 	*w = (struct world){ 0 };
 	make_head(w, row, event);
-	make_census(w, timeline, time_s);
+	make_workload(w, timeline, time_s);
 	make_traffic(w, row, timeline, time_s);
-	return (struct watch_sample){ event == 'n' ? NULL : &w->head, &w->census, &w->answers,
+	return (struct watch_sample){ event == 'n' ? NULL : &w->head, &w->workload, &w->answers,
 				      time_s * 1000 };
 }
 
