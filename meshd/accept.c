@@ -3,8 +3,10 @@
  *
  * All streams get a generation above every known one, so that every reader discards its state from
  * earlier generations. Missing streams are created. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 struct accepting {
 	struct meshd *meshd;

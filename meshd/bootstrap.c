@@ -3,8 +3,10 @@
  * The store's streams are created once, on request. The marker records what this machine has seen
  * of them; a store that contradicts the marker is reported and left unchanged. After start-up, the
  * same poll monitors the store. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 #define POLLING_MACHINES 64 /* up to this many machines poll at the full rate */
 

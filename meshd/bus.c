@@ -2,8 +2,10 @@
  *
  * meshd appends intent.member.*, intent.name.*, intent.subnet.*, intent.region.*, intent.operator.*
  * and facts.<own id>. */
-#include "meshd/meshd.h"
+#include "meshd/integrity/integrity.h"
 #include "meshd/join/join.h"
+#include "meshd/meshd.h"
+#include "meshd/tracker/tracker.h"
 
 static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_STORE_CHECK, verify_serve },

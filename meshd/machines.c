@@ -2,8 +2,10 @@
  *
  * Each request reads the members, regions and heads from the store's leader; member.c decides, and
  * the new record is written by compare-and-set. After a conflict everything is read again. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 /* Shorter than CHANGE_USEC, the time limit of ployzctl's request. */
 #define CHANGE_DEADLINE_USEC 12000000ull

@@ -1,7 +1,7 @@
 /* Options, start-up and shutdown of meshd. */
-#include "meshd/meshd.h"
 #include "lib/base/address.h"
 #include "meshd/join/join.h"
+#include "meshd/meshd.h"
 
 #include <signal.h>
 #include <sys/sysinfo.h>
@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "lib/base/program.h"
+#include "meshd/integrity/integrity.h"
+#include "meshd/tracker/tracker.h"
 
 #define SUMMARY "manages the mesh, the members and the quorum of the store"
 

@@ -2,10 +2,10 @@
  * between the machines, the two nats-servers, the store, and the quorum that runs the store.
  *
  * The folders are its layers, lowest first: wireguard/, state/, nats/, store/, members/, mesh/,
- * leaves/, quorum/ and join/; units/ has the systemd units. The top stands above them: it has the
- * daemon's state, which all folders share, the start, the bootstrap of the store, and the requests
- * that change the store or a machine. It may use wireguard/, state/, nats/, store/, members/,
- * mesh/, leaves/, quorum/, join/ and lib/.
+ * leaves/, tracker/, integrity/, quorum/ and join/; units/ has the systemd units. The top stands
+ * above them: it has the daemon's state, which all folders share, the start, the bootstrap of the
+ * store, and the requests that change the store or a machine. It may use wireguard/, state/, nats/,
+ * store/, members/, mesh/, leaves/, tracker/, integrity/, quorum/, join/ and lib/.
  *
  * A few functions block the event loop for a short time: the access to the WireGuard device and the
  * packet filter, and those whose comments give a time limit. */

@@ -1,7 +1,9 @@
 /* Collects the problems that meshd reports about this machine's membership, the store, the mesh,
  * and the machine itself. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 #include <net/if.h>
 

@@ -1,7 +1,7 @@
 /* Entry point of ployzctl: sets up the output and runs the verb. */
-#include "ployzctl/core/core.h"
 
 #include "ployzctl/core/key-files.h"
+#include "ployzctl/ployzctl.h"
 
 /* Errors quote arguments, and a shell splits a variable without quotes into several. The arguments
  * after `--` belong to another program. */

@@ -1,6 +1,18 @@
 /* The objects of the bus and the store, each a struct with its schema. It may use base/, crypto/
  * and codec/.
  *
+ * Its folders are layers, lowest first:
+ *
+ *   time/       cron expressions and time zones
+ *   problem/    problems, warnings and next steps
+ *   manifest/   the manifest, with its parser and its checks
+ *   cluster/    machines, the store, operators, secrets, schedules and alerts
+ *   namespace/  heads, releases, plans, deploys, instances, images and volumes
+ *   gateway/    routes, certificates and traffic
+ *   transfer/   streams to containers, uploads of images, and the jobs of ployz-volume
+ *   recovery/   off-site backups, restores, and the cost of losing machines
+ *   rules/      decisions that several programs must make in the same way; it has no schemas
+ *
  * Nearly every file includes the models below. The model of a single feature is included by its
  * users, so that a change rebuilds only those. */
 #ifndef PLOYZ_MODEL_MODEL_H

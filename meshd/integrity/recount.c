@@ -2,8 +2,8 @@
  *
  * Such an entry may be an old one that no mirror can vouch for. It still makes every copy of the
  * stream unusable, so it would spoil a backup or a migration. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
 
 #define READING_USEC 20000000ull
 

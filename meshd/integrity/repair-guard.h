@@ -1,4 +1,4 @@
-/* The condition for the repair of a store (part of quorum.h). */
+/* The condition for the repair of a store (part of integrity.h). */
 #ifndef PLOYZ_MESHD_QUORUM_REPAIR_GUARD_H
 #define PLOYZ_MESHD_QUORUM_REPAIR_GUARD_H
 

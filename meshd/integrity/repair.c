@@ -3,9 +3,10 @@
  * Only the leader of a stream answers reads, so its machine gives up the leadership when any
  * machine contradicts it. A repair restarts the store with an empty directory, and nats-server
  * fills that from the leaders. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/integrity/repair-guard.h"
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 /* A leader that has just started may be behind for a moment. */
 #define BEHIND_USEC 10000000ull

@@ -1,6 +1,7 @@
 /* Checks the preconditions of the requests that use or change the store. */
-#include "meshd/quorum/quorum.h"
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
+#include "meshd/tracker/tracker.h"
 
 #include <errno.h>
 

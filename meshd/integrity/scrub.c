@@ -3,8 +3,9 @@
  * A replica has lost entries if it is the leader, and delivers fewer than it counts. A replica of a
  * stream without mirrors has also lost entries if another one has more of them up to the same
  * sequence, or if a majority has another size. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 #define REPEAT_USEC 3000000ull
 /* Entries also expire, at slightly different times on each store. */

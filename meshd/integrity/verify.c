@@ -2,8 +2,9 @@
  *
  * One check runs at a time, and serves the calls that arrived before it began. A store or a machine
  * that does not answer is no reason for a refusal. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 #define ASK_USEC 1000000ull    /* time limit for the other machines */
 #define POLLS_USEC 2000000ull  /* time limit for the polls that follow */

@@ -3,8 +3,10 @@
  * An invite's record is changed from `issued` to `used` by compare-and-set before anything else is
  * done for a new machine. One invite therefore admits one machine, even if several machines have
  * the token. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/join/join.h"
 #include "meshd/meshd.h"
+#include "meshd/tracker/tracker.h"
 
 #include <assert.h>
 

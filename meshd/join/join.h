@@ -5,7 +5,8 @@
  * admission. The device, nats-server and files used for this are temporary; persistent state is
  * written after the admission.
  *
- * It may use wireguard/, state/, nats/, store/, members/, mesh/, leaves/, quorum/ and lib/. */
+ * It may use wireguard/, state/, nats/, store/, members/, mesh/, leaves/, tracker/, integrity/,
+ * quorum/ and lib/. */
 #ifndef PLOYZ_MESHD_JOIN_H
 #define PLOYZ_MESHD_JOIN_H
 

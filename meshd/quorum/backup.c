@@ -1,6 +1,7 @@
 /* Serves ployzctl's requests to download and upload stream snapshots. */
-#include "meshd/quorum/quorum.h"
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #define CONFIGURATION_MAX (64u * 1024)
 

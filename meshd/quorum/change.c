@@ -1,4 +1,5 @@
 /* The list of steps for each kind of quorum change, and the dispatcher that executes them. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/quorum/change.h"
 
 #include <unistd.h>

@@ -8,6 +8,7 @@
 #include "lib/store/lease.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 #define STEP_USEC 30000000ull /* long enough for a server start and two elections */
 /* Minimum interval between reconfiguration requests, which take effect only some time after they

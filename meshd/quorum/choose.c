@@ -1,6 +1,7 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
 #include "lib/model/cluster/nats-version.h"
 #include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 struct choice {
 	struct quorum_plan *plan;

@@ -1,9 +1,10 @@
 /* Loads a stream's snapshot into this machine's next-generation store, reports that store's
  * state, and flushes its files to disk. */
-#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #include "lib/daemon/flush.h"
+#include "meshd/tracker/tracker.h"
 
 static const struct codec_field load_request_fields[] = {
 	FIELD(struct load_request, config, CODEC_CUSTOM, .custom = &verbatim_custom,

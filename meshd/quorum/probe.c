@@ -1,6 +1,7 @@
 /* Reports this machine's state for the planning of a quorum change. */
-#include "meshd/quorum/quorum.h"
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #include <sys/statvfs.h>
 

@@ -1,6 +1,7 @@
 /* Keeps snapshots of streams in unnamed files until they have been read. */
-#include "meshd/quorum/quorum.h"
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
 
 #include <unistd.h>
 

@@ -1,6 +1,6 @@
 /* Sends several requests to machines and servers at once and waits for all of them. */
-#include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
+#include "meshd/tracker/tracker.h"
 
 struct batch *batch_new(struct meshd *meshd, loop_fn done, void *userdata)
 {

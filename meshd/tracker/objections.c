@@ -3,7 +3,7 @@
  * A machine that has gone back in time together with its store has no evidence of the loss. The
  * objections travel with the quorum notes, and count only while their machine answers. */
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 
 /* An objection stands for this long while its machine answers echoes, but no requests. */
 #define UNANSWERED_USEC 30000000ull

@@ -1,10 +1,11 @@
 /* Tracks the quorum by exchanging quorum notes with other machines, and configures this machine's
  * servers and packet filter to match. */
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
+#include "meshd/tracker/tracker.h"
 #include "meshd/tracker/uplink.h"
 
 #include "lib/store/lease.h"
+#include "meshd/leaves/leaves.h"
 
 #define TICK_USEC 1000000ull
 /* Interval between note exchanges while the store is usable. Otherwise notes are exchanged at every

@@ -2,6 +2,7 @@
  *
  * nats-server has no request that moves a link, and a restart would disconnect every client. meshd
  * therefore closes the connection, while the packet filter refuses new ones to the other stores. */
+#include "meshd/leaves/leaves.h"
 #include "meshd/meshd.h"
 #include "meshd/tracker/uplink.h"
 

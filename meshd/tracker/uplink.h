@@ -3,7 +3,8 @@
 #ifndef PLOYZ_MESHD_UPLINK_H
 #define PLOYZ_MESHD_UPLINK_H
 
-#include "meshd/quorum/quorum.h"
+#include "meshd/nats/nats.h"
+#include "meshd/tracker/tracker.h"
 
 /* --- uplink-choice.c: decides when the link moves (pure). Times are CLOCK_BOOTTIME; 0: never. */
 

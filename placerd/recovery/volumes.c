@@ -43,7 +43,7 @@ static char *why_unusable(const struct ranked_copy *choice)
 
 static void rank(const struct failover *failover, struct lost_volume *volume)
 {
-	const struct copy_search search = { .head = failover->view->head,
+	const struct copy_search copies = { .head = failover->view->head,
 					    .volume = volume->record->name,
 					    .record = volume->record,
 					    .manifest = failover->view->manifest,
@@ -52,7 +52,7 @@ static void rank(const struct failover *failover, struct lost_volume *volume)
 					    .offsite =
 						    failover->scenario->input->request->offsite };
 
-	volume->choices = copy_ranking_list(&search, &volume->n_choices);
+	volume->choices = copy_ranking_list(&copies, &volume->n_choices);
 	volume->reasons = (char **)xcalloc(volume->n_choices + 1, sizeof(*volume->reasons));
 	for (size_t i = 0; i < volume->n_choices; i++)
 		if (!is_usable(&volume->choices[i]))

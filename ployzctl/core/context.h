@@ -49,12 +49,6 @@ int context_save(const char *name, const struct context *context, struct failure
  * a later `context use`. Returns 0, or an exit code after printing an error. */
 int context_pin(const struct global_options *options, char ***argv);
 
-/* --- access/context-hosts.c; both functions warn if they cannot change the file */
-/* Adds the host unless it is listed, and a comment that names its machine. */
-void context_add_machine(const char *path, const char *host, const char *machine);
-/* Removes the hosts of a machine from the session's context, unless none would be left. */
-void context_remove_machine(const struct ployzctl *ctl, const struct member *machine);
-
 /* --- ssh.c */
 struct ssh {
 	pid_t relay; /* parent of ssh, which ends it when `control` is closed; 0: not running */

@@ -1,10 +1,9 @@
-/* ployzctl is the command-line client of a cluster. The files at the top have the session, the
- * arguments, the tables, and the reads that many verbs share. It may use syntax/ and lib/.
+/* What every verb needs: the command line, the session, blocking requests, the snapshot of the log,
+ * and tables.
  *
- * The verbs are in folders by task, which HACKING.md lists in their order. Only ployzctl.c and
- * verbs.c stand above the folders. */
-#ifndef PLOYZ_PLOYZCTL_H
-#define PLOYZ_PLOYZCTL_H
+ * It may use syntax/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_CORE_H
+#define PLOYZ_PLOYZCTL_CORE_H
 
 #include <stdio.h>
 
@@ -394,19 +393,6 @@ char **schedules_names(const struct timetable *timetable);
 int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
 			   struct failure *failure);
 
-/* --- volume-loss.c (pure): what the cluster loses with a machine */
-struct volume_loss {
-	char **volumes; /* NS/VOLUME, with a remark if it is shared or uncommitted */
-	size_t binding; /* number of these that are not shared, and bind services to the machine */
-	size_t instances;
-};
-/* Adds what a namespace has on the machine with this id. */
-void volume_loss_add(struct volume_loss *loss, const struct head *head, const char *machine);
-/* Returns "volumes shop/data, shop/cache (shared)", or NULL if there is no volume. The caller owns
- * the result. */
-char *volume_loss_text(const struct volume_loss *loss);
-void volume_loss_clear(struct volume_loss *loss);
-
 /* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
@@ -415,5 +401,12 @@ int namespace_report(const char *ns);
 /* Fails with that error if the store has no entry for the namespace. A store that does not answer
  * is no failure, because the caller's next request reports that. Returns like await_answer(). */
 int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure);
+
+/* --- creators.c */
+
+/* Both pause the schedules, and name them on stderr. With `inherit`, they pass to the session's
+ * operator instead. */
+void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit);
+void creators_namespace_removed(struct ployzctl *ctl, const char *ns);
 
 #endif

@@ -1,6 +1,6 @@
 /* Deals with the schedules of an operator or a namespace that has been removed. */
 #include "lib/store/timetable.h"
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/core/core.h"
 
 static bool change(struct ployzctl *ctl, const char *name, enum schedule_action action)
 {

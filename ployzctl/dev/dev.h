@@ -2,7 +2,7 @@
  * supervisor, lab.h the simulated machines, lan.h their switch, and migration.h the migration of
  * an old directory.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEV_H
 #define PLOYZ_PLOYZCTL_DEV_H
 

@@ -7,6 +7,7 @@
 #   program are open to its folders, because they have the program's struct.
 # - Each folder has a header DIR/DIR.h. Its first comment has a sentence "It may use NAME/ and NAME/." The folder refers to
 #   no other folder.
+# - A file uses no symbol and no header of a group that is independent of its own, and defines no forbidden symbol.
 # - A file that is marked pure, in its first comment, in that of its own header or in its section mark, refers to no
 #   symbol of the bus, the engine, a timer or the log.
 # - Headers, folders and the list of exceptions keep the limits below.
@@ -17,11 +18,10 @@ use File::Find qw(find);
 
 my $HEADER_LINES_MAX = 450;
 my $FOLDER_FILES_MAX = 40;
-my $LARGE_FOLDER = 'lib/model/';    # two files for each object
 my $EXCEPTIONS_MAX = 10;
 
 my ($table, $build) = @ARGV;
-my (%rank, @impure, %exception, @findings);
+my (%rank, @groups, @forbidden, @one_header, @impure, %exception, @findings);
 
 sub slurp {
 	my ($name) = @_;
@@ -33,18 +33,28 @@ sub slurp {
 sub folder_of { return $_[0] =~ s{[^/]*$}{}r }
 sub top_of { return $_[0] =~ s{/.*}{/}r }
 sub layer_of { return exists $rank{ $_[0] } ? $_[0] : folder_of($_[0]) }
-sub header_of { return $_[0] =~ s{([^/]*)/$}{$1/$1.h}r }
+sub enclosing { my $path = shift; return (grep { index($path, $_) == 0 } @_)[0] }
+sub unit_of { return enclosing($_[0], @one_header) // folder_of($_[0]) }
+sub pattern_of { return '^' . (quotemeta($_[0]) =~ s/\\\*/.*/gr) . '$' }
+sub header_of { return unit_of($_[0]) =~ s{([^/]*)/$}{$1/$1.h}r }
 sub first_comment { return -e $_[0] && slurp($_[0]) =~ m{\A/\*(.*?)\*/}s ? $1 =~ s/\s*\n \*\s*/ /gr : '' }
 
 sub read_table {
 	for (split /\n/, slurp($table)) {
 		my ($kind, @words) = split;
 		if ($kind eq 'layers') {
-			@rank{@words} = 0 .. $#words;
+			my $first = keys %rank;
+			@rank{@words} = $first .. $first + $#words;
+		} elsif ($kind eq 'independent') {
+			push @groups, @words;
+		} elsif ($kind eq 'forbid' && @words == 2) {
+			push @forbidden, [$words[0], pattern_of($words[1])];
+		} elsif ($kind eq 'one-header') {
+			push @one_header, @words;
 		} elsif ($kind eq 'impure') {
 			my $what = shift @words;
 			push @findings, map { "$table: no file matches $_" } grep { m{/} && !grep { -e } glob } @words;
-			push @impure, map { [$what, '^' . (quotemeta =~ s/\\\*/.*/gr) . '$'] } @words;
+			push @impure, map { [$what, pattern_of($_)] } @words;
 		} elsif ($kind eq 'except' && @words > 2) {
 			$exception{"@words[0, 1]"} = 0;
 		} else {
@@ -78,6 +88,14 @@ sub is_higher {
 	return $rank{ layer_of($target) } > $rank{ layer_of($file) };
 }
 
+# Returns why the file must not use the target, or undef.
+sub barrier {
+	my ($target, $file) = @_;
+	my ($theirs, $ours) = map { scalar enclosing($_, @groups) } $target, $file;
+	return "is in the independent group $theirs" if $theirs && $ours && $theirs ne $ours;
+	return is_higher($target, $file) ? 'is in the higher layer ' . layer_of($target) : undef;
+}
+
 # Returns the names in the header's sentence as a set, or undef if it has no such sentence.
 sub usable_from {
 	my ($folder) = @_;
@@ -100,12 +118,12 @@ sub report_reference {
 
 sub check_reference {
 	my ($file, $symbol, $target, $usable) = @_;
-	my $folder = folder_of($file);
-	my ($name) = top_of($target) eq top_of($file) ? folder_of($target) =~ m{(\w+/)$} : top_of($target);
+	my $folder = unit_of($file);
+	my ($name) = top_of($target) eq top_of($file) ? unit_of($target) =~ m{(\w+/)$} : top_of($target);
 
-	if (is_higher($target, $file)) {
-		report_reference($file, $symbol, 'is in the higher layer ' . layer_of($target));
-	} elsif (folder_of($target) ne $folder && $folder ne top_of($file) && !$usable->{$name}) {
+	if (my $barrier = barrier($target, $file)) {
+		report_reference($file, $symbol, $barrier);
+	} elsif (unit_of($target) ne $folder && $folder ne top_of($file) && !$usable->{$name}) {
 		report_reference($file, $symbol, 'is in ' . folder_of($target) . ', which ' . header_of($folder) . ' does not name');
 	}
 }
@@ -122,8 +140,9 @@ sub check_includes {
 	for my $header (slurp($file) =~ /^#include "(.*)"/mg) {
 		push @findings, "$file: $header is not a path from the top of the tree" if $header =~ m{(^|/)\.\./};
 		next if folder_of($header) eq top_of($header) && grep { top_of($header) eq $_ } top_of($file), 'lib/';
-		next unless exists $rank{ layer_of($header) } && is_higher($header, $file);
-		report_reference($file, $header, 'is in the higher layer ' . layer_of($header));
+		next unless exists $rank{ layer_of($header) };
+		my $barrier = barrier($header, $file) or next;
+		report_reference($file, $header, $barrier);
 	}
 }
 
@@ -135,7 +154,7 @@ sub check_folder {
 
 	push @findings, "$folder: has no header " . header_of($folder) . ' whose first comment has "It may use"' unless $usable;
 	push @findings, "$folder: has " . @files . " C files and headers; at most $FOLDER_FILES_MAX are allowed"
-		if @files > $FOLDER_FILES_MAX && $folder ne $LARGE_FOLDER;
+		if @files > $FOLDER_FILES_MAX;
 	for my $file (@files) {
 		my $lines = slurp($file) =~ tr/\n//;
 		my $pure = $file =~ /\.c$/ && is_pure($file, $headers);
@@ -151,6 +170,16 @@ sub check_folder {
 	}
 }
 
+sub check_definitions {
+	my ($definer) = @_;
+
+	while (my ($key, $file) = each %$definer) {
+		my $symbol = $key =~ s/.* //r;
+		push @findings, map {"$file: defines $symbol, which does not belong in $_->[0]"}
+			grep { enclosing($file, $_->[0]) && $symbol =~ $_->[1] } @forbidden;
+	}
+}
+
 read_table();
 my (%tops, %files_of);
 $tops{ top_of($_) } = 1 for keys %rank;
@@ -162,6 +191,7 @@ find({ no_chdir => 1, wanted => sub {
 
 my @symbols = read_symbols(grep { /\.c$/ } map {@$_} values %files_of);
 check_folder($_, \@symbols, @{ $files_of{$_} }) for keys %files_of;
+check_definitions($symbols[0]);
 push @findings, map { s/ (.*)/: the exception for $1 is not needed/r } grep { !$exception{$_} } keys %exception;
 print "$_\n" for sort @findings;
 exit(@findings ? 1 : 0);

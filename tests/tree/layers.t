@@ -5,20 +5,41 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
-# One line for each top directory, with its layers, lowest first. DIR/ is the C files of a folder; a file may stand apart
-# from its folder. Every program is above lib/, and uses no other program.
+# The layers of each top directory, lowest first, in one or more lines. DIR/ is the C files of a folder; a file may stand
+# apart from its folder. Every program is above lib/, and uses no other program.
 cat >"$work/table" <<'END'
-layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemon/
+layers lib/base/ lib/crypto/ lib/codec/
+layers lib/model/time/ lib/model/problem/ lib/model/manifest/ lib/model/cluster/ lib/model/namespace/ lib/model/gateway/ lib/model/transfer/ lib/model/recovery/ lib/model/rules/ lib/model/
+layers lib/bus/ lib/store/ lib/daemon/
 layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/stream/ agentd/image/ agentd/transfer/ agentd/deploy/ agentd/attach/ agentd/watch/ agentd/
 layers certd/
 layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
-layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
+layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/tracker/ meshd/integrity/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/planner/ placerd/recovery/ placerd/
 layers ployz-volume/
-layers ployzctl/syntax/ ployzctl/ ployzctl/client/compose/ ployzctl/access/ ployzctl/values/ ployzctl/gateway/ ployzctl/diagnosis/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/report/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/failover/ ployzctl/protect/ ployzctl/meta/schema/ ployzctl/dev/ ployzctl/cluster/setup/ ployzctl/mcp/ ployzctl/meta/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/core/syntax/ ployzctl/core/
+layers ployzctl/client/compose/ ployzctl/client/secrets/ ployzctl/client/values/ ployzctl/client/gateway/ ployzctl/client/workload/ ployzctl/client/diagnosis/ ployzctl/client/quorum/ ployzctl/client/deploy/ ployzctl/client/copies/ ployzctl/client/attach/
+layers ployzctl/app/routes/ ployzctl/app/namespaces/ ployzctl/app/containers/ ployzctl/app/images/ ployzctl/app/project/
+layers ployzctl/data/volumes/ ployzctl/data/redeploy/ ployzctl/data/offsite/ ployzctl/data/failover/
+layers ployzctl/cluster/access/ ployzctl/cluster/store/ ployzctl/cluster/machines/ ployzctl/cluster/setup/
+layers ployzctl/report/inspect/ ployzctl/report/overview/ ployzctl/report/web/ ployzctl/report/ui/ ployzctl/report/monitor/
+layers ployzctl/automation/schedules/ ployzctl/automation/alerts/ ployzctl/automation/protect/
+layers ployzctl/dev/
+layers ployzctl/meta/schema/ ployzctl/meta/mcp/ ployzctl/meta/completion/
+layers ployzctl/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 layers timerd/
+END
+
+# `independent DIR/…`: nothing below one of these folders uses another of them.
+# `forbid DIR/ PATTERN`: nothing below the folder defines such a symbol.
+# `one-header DIR/`: the header of this folder also describes the folders below it.
+cat >>"$work/table" <<'END'
+independent ployzctl/app/ ployzctl/data/ ployzctl/cluster/ ployzctl/report/ ployzctl/automation/ ployzctl/dev/
+forbid ployzctl/client/ verb_*
+forbid lib/model/rules/ *_schema
+one-header lib/model/
 END
 
 # What a file marked "(pure)" must not use: the symbols that these files define, and those of the libraries below them.
@@ -42,13 +63,17 @@ layers=$PWD/tests/tree/layers.pl
 run perl "$layers" "$work/table" "$BUILD"
 is "$code $out$err" '0 ' 'the tree keeps its layers'
 
-is "$(sed -n 's,^layers \([a-z-]*\)/.*,\1,p' "$work/table" | sort | xargs)" \
+is "$(sed -n 's,^layers \([a-z-]*\)/.*,\1,p' "$work/table" | sort -u | xargs)" \
 	"$(find . -mindepth 2 -maxdepth 2 -name '*.[ch]' ! -path './tests/*' ! -path './build*' | cut -d / -f 2 | sort -u | xargs)" \
 	'the table has every program'
 
-# A row of the picture is `PROGRAM LAYER < LAYER`.
-sed -nE '/^layers /{s,^layers ([a-z-]+)/,\1 \1/,; s, [a-z-]+/( |$), (top)\1,; s, [a-z-]+/, ,g; s,/,,g; p}' "$work/table" | sort >"$work/rows"
-is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z-]+) +/\1 /p' HACKING.md | sed 's/ < / /g' | sort)" "$(cat "$work/rows")" \
+# A row of the picture is `DIR LAYER < LAYER`.
+sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z])/\1/p' HACKING.md | awk '{
+	printf "layers"
+	for (i = 2; i <= NF; i += 2) printf " %s/%s", $1, $i == "(top)" ? "" : $i ~ /\.c$/ ? $i : $i "/"
+	print ""
+}' | sort >"$work/rows"
+is "$(cat "$work/rows")" "$(grep '^layers ' "$work/table" | sort)" \
 	'HACKING.md shows the same layers'
 
 # --- how the verbs of ployzctl are written
@@ -145,10 +170,10 @@ sample() {
 		echo 'void mid(void) {}' >d/mid/a.c
 		echo 'void low(void); void high(void) { low(); }' >d/high/a.c
 		while [ $# -gt 0 ]; do
-			printf '%b\n' "$2" >>"$1"
+			mkdir -p "$(dirname "$1")" && printf '%b\n' "$2" >>"$1"
 			shift 2
 		done
-		for source in */*/*.c; do
+		find lib d -name '*.c' | while read -r source; do
 			mkdir -p "build/${source%/*}" && cc -I. -c -o "build/${source%.c}.o" "$source" || exit
 		done
 	) || bail 'cannot compile the sample'
@@ -179,6 +204,15 @@ sample d/low/b.c '/* Decides (pure). */ void log_line(void); void decide(void) {
 finds '^1 d/low/b.c: log_line uses the log, but the file is marked pure$' 'a pure file that logs'
 sample d/low/b.c 'void sd_journal_send(void); void decide(void) { sd_journal_send(); }' d/low/low.h '/* --- b.c (pure) */'
 finds '^1 d/low/b.c: sd_journal_send uses the log, ' 'also through a library, and with the mark in the header'
+sample table 'independent d/low/ d/high/'
+finds '^1 d/high/a.c: low is in the independent group d/low/$' 'a reference to another group'
+sample table 'independent d/mid/ d/high/' d/high/a.c '#include "d/mid/mid.h"'
+finds '^1 d/high/a.c: d/mid/mid.h is in the independent group d/mid/$' 'a header of another group'
+sample table 'forbid d/low/ verb_*' d/low/b.c 'void verb_count(void) {}'
+finds '^1 d/low/b.c: defines verb_count, which does not belong in d/low/$' 'a symbol that a folder must not define'
+sample table 'layers d/high/schemas/ d/high/rules/\none-header d/high/' d/high/rules/a.c 'void rule(void) {}' \
+	d/high/schemas/a.c 'void rule(void); void schema(void) { rule(); }'
+finds '^1 d/high/schemas/a.c: rule is in the higher layer d/high/rules/$' 'folders that share a header are layers too'
 sample d/low/low.h "$(seq 450)"
 finds '^1 d/low/low.h: has 451 lines; ' 'a long header'
 sample

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 #define STREAM "-" /* a tar archive on standard input or output */
 

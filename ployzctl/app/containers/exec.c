@@ -1,5 +1,6 @@
 /* `ployzctl exec` and `run`: a command in an instance, or in a new container like it. */
 #include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 #include <sys/ioctl.h>
 #include <sys/stat.h>

@@ -5,6 +5,7 @@
 #include "lib/base/address.h"
 #include "lib/base/splicer.h"
 #include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 #define LOOPBACK "127.0.0.1"
 #define SAME_PORT (-1)

@@ -1,5 +1,6 @@
 /* `ployzctl schedule job`: runs a job to its end. timerd starts this verb when a run is due. */
 #include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 #define RETRY_USEC 1000000ull
 #define STOP_USEC (ATTACH_JOB_GRACE_USEC + 5 * 1000000ull)

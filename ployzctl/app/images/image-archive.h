@@ -2,7 +2,8 @@
 #ifndef PLOYZ_PLOYZCTL_IMAGE_ARCHIVE_H
 #define PLOYZ_PLOYZCTL_IMAGE_ARCHIVE_H
 
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/app/images/images.h"
+#include "ployzctl/client/attach/attach.h"
 
 /* --- image-pack.c: reads the output of `docker save` without some layers, and compresses it */
 

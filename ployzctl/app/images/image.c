@@ -1,5 +1,6 @@
 /* `ployzctl image push`: copies an image from a machine that has it to those that lack it. */
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/app/images/images.h"
+#include "ployzctl/client/deploy/deploy.h"
 
 #define COPY_POLL_USEC 200000ull /* poll interval for the progress of a copy */
 

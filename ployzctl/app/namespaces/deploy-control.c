@@ -1,4 +1,5 @@
 /* `ployzctl deploy attach`, `cancel` and `sweep`: act on running deploys and pending clean-ups. */
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 static const struct config_row rows[] = {

@@ -1,4 +1,5 @@
 /* `ployzctl deploy ls` and `deploy show`: print the deploy records of the last 90 days. */
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 static void print_errors(const struct records *records)

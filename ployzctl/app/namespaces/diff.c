@@ -1,4 +1,5 @@
 /* `ployzctl diff`: compares two revisions of a namespace. */
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 static void print_json(const char *ns, const struct differences *differences)

@@ -1,5 +1,6 @@
 /* `ployzctl ns manifest`: prints the manifest of a revision. */
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/app/namespaces/namespaces.h"
+#include "ployzctl/client/deploy/deploy.h"
 
 static bool has_secrets(const struct manifest *manifest)
 {

@@ -1,4 +1,5 @@
 /* `ployzctl ns ls`, `show` and `history`: inspect namespaces. */
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/core/older.h"
 

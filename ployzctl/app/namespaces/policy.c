@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "lib/model/manifest/policy.h"
-#include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/app/namespaces/namespaces.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define POLICY_USEC (25 * 1000000ull)

@@ -1,5 +1,7 @@
 /* `ployzctl restart` and `scale`: deploys of the committed manifest. */
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/app/namespaces/namespaces.h"
+#include "ployzctl/client/attach/attach.h"
+#include "ployzctl/client/copies/copies.h"
 
 struct redeploy {
 	char **words; /* borrowed */

@@ -1,5 +1,6 @@
 /* Hashes the arguments of builds. Every operator may read a manifest, and an argument may be a
  * password, so the hash is slow. */
+#include "ployzctl/app/images/images.h"
 #include "ployzctl/app/project/build-args.h"
 
 #include <sodium.h>

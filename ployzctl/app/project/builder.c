@@ -3,6 +3,7 @@
  * Docker 20.10 has BuildKit, but uses it only with DOCKER_BUILDKIT=1. Since Docker 23 it is the
  * plugin buildx, and that variable fails without the plugin. */
 #include "ployzctl/app/project/project.h"
+#include "ployzctl/client/attach/attach.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

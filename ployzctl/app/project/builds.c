@@ -2,7 +2,9 @@
  *
  * An image is named after its id. A plain tag would mean the newest build in the cluster, so that a
  * reverted change, which the builder's cache answers with an older image, would not be deployed. */
+#include "ployzctl/app/images/images.h"
 #include "ployzctl/app/project/build-args.h"
+#include "ployzctl/client/attach/attach.h"
 
 #include <sys/mman.h>
 #include <sys/utsname.h>

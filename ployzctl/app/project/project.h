@@ -1,14 +1,14 @@
 /* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
  * project needs before it is deployed: its secrets and its images. watch.h has `deploy --watch`.
  *
- * It may use syntax/, ployzctl/, access/, values/, diagnosis/, deploy/, data/, daily/, compose/
- * and lib/.
- */
+ * It may use core/, compose/, secrets/, values/, workload/, diagnosis/, deploy/, attach/, images/
+ * and lib/. */
 #ifndef PLOYZ_PLOYZCTL_PROJECT_H
 #define PLOYZ_PLOYZCTL_PROJECT_H
 
 #include "ployzctl/app/containers/containers.h"
 #include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/values/values.h"
 
 /* What a first deploy knows of the Compose project that a machine runs under its name. */
 struct project_takeover {

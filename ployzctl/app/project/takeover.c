@@ -2,6 +2,7 @@
 #include "ployzctl/app/project/project.h"
 
 #include "lib/model/rules/hostname.h"
+#include "ployzctl/app/images/images.h"
 
 #define NEXT_DECLINE "to deploy without its data, add --no-take-over"
 

@@ -1,8 +1,8 @@
 /* Takes the samples of `deploy --watch`, reports the verdict, and rolls back. */
 #include "ployzctl/app/project/watch.h"
 
+#include "ployzctl/app/project/project.h"
 #include "ployzctl/client/deploy/rollback-values.h"
-#include "ployzctl/data/volumes/volumes.h"
 
 #define SECOND_USEC 1000000ULL
 #define DURATION_MAX_USEC (24 * 3600 * SECOND_USEC)

@@ -1,5 +1,6 @@
 /* `ployzctl acme set`: names the CA from which `tls: auto` gets its certificates. */
 #include "lib/model/gateway/tls.h"
+#include "ployzctl/app/routes/routes.h"
 #include "ployzctl/client/gateway/gateway.h"
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"

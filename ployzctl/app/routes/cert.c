@@ -1,6 +1,7 @@
 /* `ployzctl cert`: lists and renews certificates, prints the cluster's CA, and replaces all keys.
  */
 #include "lib/model/gateway/tls.h"
+#include "ployzctl/app/routes/routes.h"
 #include "ployzctl/client/gateway/gateway.h"
 
 /* --- ls */

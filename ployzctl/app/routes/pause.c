@@ -1,6 +1,7 @@
 /* `ployzctl route pause` and `route resume`: show a maintenance page instead of a namespace's http
  * routes, without a deploy. */
 #include "lib/model/gateway/pause.h"
+#include "ployzctl/app/routes/routes.h"
 #include "ployzctl/client/gateway/gateway.h"
 
 static const struct config_row pause_rows[] = {

@@ -2,6 +2,7 @@
 #include "lib/base/address.h"
 #include "lib/model/gateway/trust.h"
 #include "lib/model/manifest/policy.h"
+#include "ployzctl/app/routes/routes.h"
 #include "ployzctl/client/gateway/gateway.h"
 #include "ployzctl/client/gateway/hosts.h"
 

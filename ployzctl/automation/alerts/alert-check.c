@@ -1,6 +1,8 @@
 /* `ployzctl alert check`: runs the checks of `doctor` for timerd, and calls the alerts' URLs. */
 #include "lib/model/manifest/privileges.h"
-#include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/automation/alerts/alerts.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 #define ORDER_MAX (4 * ALERT_MEMORY_MAX)
 #define HTTP_USEC (5 * 1000000ull)

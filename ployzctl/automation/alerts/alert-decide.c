@@ -1,5 +1,6 @@
 /* Decides which problems are sent to which alert, from a check and the memory (pure). */
-#include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/automation/alerts/alerts.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 /* These limits keep the memory below ALERT_MEMORY_MAX. Further problems of a kind are counted in
  * one entry, so that many problems of one kind hide no other kind. */

@@ -2,7 +2,8 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/automation/alerts/alerts.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define SLACK_BYTES 1900 /* Discord refuses more than 2,000 characters */
 #define NTFY_BYTES 3900	 /* ntfy turns more than 4,096 bytes into an attachment */

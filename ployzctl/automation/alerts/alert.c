@@ -1,7 +1,9 @@
 /* `ployzctl alert add`, `ls`, `test` and `rm`: manage the URLs to which problems are sent. */
-#include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/automation/alerts/alerts.h"
 
 #include "lib/model/manifest/privileges.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 /* A URL in the place of the name is not printed. */
 int alert_argument(const char *name)

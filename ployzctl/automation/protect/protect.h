@@ -1,12 +1,13 @@
 /* `ployzctl protect`: sets up the schedules that heal replicas and refresh standbys, and lists what
  * is protected.
  *
- * It may use ployzctl/, diagnosis/, deploy/, volume/, data/, unattended/ and lib/. */
+ * It may use core/, workload/, diagnosis/, deploy/, copies/, schedules/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_PROTECT_H
 #define PLOYZ_PLOYZCTL_PROTECT_H
 
 #include "ployzctl/automation/schedules/schedules.h"
-#include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define PROTECT_HEAL "protect-heal"
 #define PROTECT_STANDBY "protect-standby"

@@ -1,7 +1,8 @@
 /* Decides which commands may be scheduled, and which scopes they need. */
-#include "ployzctl/app/containers/containers.h"
 #include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/client/attach/attach.h"
 #include "ployzctl/client/compose/shorthand.h"
+#include "ployzctl/client/copies/copies.h"
 
 /* The scopes that a command needs beyond the namespace that it names. */
 enum needs { NEEDS_NO_MORE, NEEDS_CLUSTER, NEEDS_EVERYTHING };

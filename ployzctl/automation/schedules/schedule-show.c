@@ -1,6 +1,7 @@
 /* `ployzctl schedule ls` and `show`: the schedules and jobs, their runs, and what a run has
  * printed. */
 #include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,=@%+"
 

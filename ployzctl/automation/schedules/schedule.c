@@ -1,5 +1,6 @@
 /* `ployzctl schedule add`, `run`, `pause`, `resume` and `rm`. */
 #include "ployzctl/automation/schedules/schedules.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define POLL_FIRST_USEC 20000ull
 #define POLL_MAX_USEC 1000000ull

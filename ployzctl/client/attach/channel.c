@@ -11,7 +11,7 @@
 #include <termios.h>
 
 #include "lib/base/frames.h"
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 #define TERMINATE_USEC (10 * 1000000ull) /* for the command to exit after SIGTERM */
 #define EXIT_SIGNAL 128

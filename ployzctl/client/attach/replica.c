@@ -1,5 +1,5 @@
 /* Finds the instance that NS/SERVICE[/SLOT] means, and opens a stream to its agentd. */
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 #include "ployzctl/core/dial.h"
 
 void replica_clear(struct replica *replica)

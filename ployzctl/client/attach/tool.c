@@ -6,7 +6,7 @@
 #include <sys/wait.h>
 
 #include "lib/base/program.h"
-#include "ployzctl/app/containers/containers.h"
+#include "ployzctl/client/attach/attach.h"
 
 /* A descriptor of -1 is inherited. Returns 0 or an errno. */
 static int spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)

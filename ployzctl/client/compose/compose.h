@@ -5,7 +5,7 @@
  *   translate   runtime, ports, files, binds, mounts, traefik, proxies, networks, order, globals,
  *               unset, sealing, translate
  *
- * It may use ployzctl/ and lib/. */
+ * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
 #define PLOYZ_PLOYZCTL_COMPOSE_H
 

@@ -2,7 +2,7 @@
 #include "ployzctl/client/compose/shorthand.h"
 
 #include "lib/store/timetable.h"
-#include "ployzctl/app/project/project.h"
+#include "ployzctl/client/compose/compose.h"
 
 enum rule_flag {
 	EVERY_WORD = 1 << 0,	    /* otherwise only the first argument is a target */

@@ -1,12 +1,14 @@
-/* The verbs `volume` and `ns rm`: they show, delete and adopt the data of volumes.
+/* The copies of volumes: their inventory, their deletion, the choice of standbys, and the deploys
+ * that give volumes other data.
  *
- * It may use syntax/, ployzctl/, access/, diagnosis/, deploy/ and lib/. */
-#ifndef PLOYZ_PLOYZCTL_VOLUME_H
-#define PLOYZ_PLOYZCTL_VOLUME_H
+ * It may use syntax/, core/, workload/, diagnosis/, deploy/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_COPIES_H
+#define PLOYZ_PLOYZCTL_COPIES_H
 
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/rewind.h"
 #include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/client/workload/coverage.h"
 
 /* --- inventory.c (pure): joins the records in the heads with the copies on the machines */
 
@@ -211,11 +213,6 @@ struct submitted {
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 				struct deploy_request *request, struct waiting *replan);
 
-/* --- show.c */
-
-int verb_volume_ls(struct ployzctl *ctl, const struct command *command);
-int verb_volume_show(struct ployzctl *ctl, const struct command *command);
-
 /* --- deletion.c */
 
 /* The items that one command deletes. */
@@ -251,20 +248,71 @@ int deletion_release_guards(const struct deletion *deletion, const struct invent
 int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
 			 struct failure *failure);
 
-/* --- remove.c */
+/* --- filling.c: a deploy that gives volumes other data */
 
-extern const struct verb_options options_volume_rm, options_volume_prune;
-int verb_volume_rm(struct ployzctl *ctl, const struct command *command);
-int verb_volume_prune(struct ployzctl *ctl, const struct command *command);
+/* The int functions return 0, or an exit code after printing an error. */
 
-/* --- ns-rm.c */
+struct filling {
+	struct deploy_task task;
+	struct release *release; /* owned; may be NULL */
+};
+/* Reads the committed release of a head. `what` completes "cannot". */
+int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
+		    struct release **ret);
+/* Makes the task deploy the committed revision of a namespace. */
+int filling_redeploy(struct filling *filling, const struct inventory *inventory, const char *ns,
+		     const char *what);
+/* Has a volume get the data of a snapshot, on `machine`; see struct fill for `chosen`. */
+void filling_add(struct filling *filling, const struct inventory_item *snapshot,
+		 const char *machine, bool chosen);
+/* Prints the task's plan and its copies, or refuses them. */
+int filling_plan(struct filling *filling);
+void filling_clear(struct filling *filling);
 
-extern const struct verb_options options_ns_rm;
-int verb_ns_rm(struct ployzctl *ctl, const struct command *command);
+/* --- standby.c */
 
-/* --- adopt.c */
+/* The int functions return 0, or an exit code after printing an error. */
 
-extern const struct verb_options options_volume_adopt;
-int verb_volume_adopt(struct ployzctl *ctl, const struct command *command);
+/* Adds to `ret` the machine for the standby of each volume, and prints why. A volume for which none
+ * is found is reported and left out. The inventory has the states of the namespace's copies. */
+int standby_choose(struct ployzctl *ctl, struct inventory *inventory, const struct head *head,
+		   char *const *volumes, struct pairs *ret);
+
+/* What `volume standby --all` does with one volume. */
+struct standby_site {
+	char *ns, *volume;
+	enum coverage coverage;
+	char *taken;   /* of its newest standby, or NULL */
+	char *machine; /* that gets the standby; NULL: it is not wanted, or see `obstacle` */
+	struct failure obstacle;
+	bool failed; /* the obstacle is a fault, and not a lack of machines or room */
+	/* The costs of a first standby. The first of the volumes that fail over together has all.
+	 */
+	int64_t bytes;
+	uint64_t pause_usec;
+};
+struct standby_sites {
+	struct standby_site *items;
+	size_t count;
+};
+/* Like standby_choose() for the last of the sites, but it prints nothing, and leaves spare room. */
+void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
+		     const struct head *head, struct standby_sites *sites);
+
+/* --- standby-survey.c */
+
+/* The int functions return 0, or an exit code after printing an error. */
+
+/* Adds a site for each volume of the head. The inventory has the states of its copies. */
+int standbys_survey(struct ployzctl *ctl, const struct timetable *timetable,
+		    struct inventory *inventory, const struct head *head,
+		    struct standby_sites *sites);
+void standby_sites_clear(struct standby_sites *sites);
+struct standby_options {
+	char *on;
+	uint64_t rate;
+	bool all;
+};
+int standby_check_arguments(const struct command *command);
 
 #endif

@@ -1,5 +1,5 @@
 /* Prepares a deploy of a committed revision, which may give volumes other data. */
-#include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/client/copies/copies.h"
 
 int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
 		    struct release **ret)

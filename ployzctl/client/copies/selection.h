@@ -1,4 +1,4 @@
-/* What a deletion selects (part of volume.h). `current` is an inventory from after the question. */
+/* What a deletion selects (part of copies.h). `current` is an inventory from after the question. */
 #ifndef PLOYZ_PLOYZCTL_VOLUME_SELECTION_H
 #define PLOYZ_PLOYZCTL_VOLUME_SELECTION_H
 

@@ -1,6 +1,6 @@
 /* Checks the arguments of `volume standby`, and finds what --all would do with each volume. */
+#include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/data/volumes/volumes.h"
 
 void standby_sites_clear(struct standby_sites *sites)
 {

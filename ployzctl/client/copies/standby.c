@@ -4,7 +4,7 @@
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/domain.h"
 #include "lib/model/rules/move-check.h"
-#include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/client/copies/copies.h"
 
 /* Volumes that a failover needs on one machine. */
 struct group {

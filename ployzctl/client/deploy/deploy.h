@@ -1,7 +1,6 @@
-/* Plans, submits and follows deploys, and has the verbs that show a namespace, its deploys and its
- * revisions.
+/* Plans, submits and follows deploys, and reads namespaces and their revisions.
  *
- * It may use ployzctl/, access/, values/, gateway/, diagnosis/ and lib/. */
+ * It may use core/, secrets/, values/, gateway/, workload/, diagnosis/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
@@ -9,10 +8,11 @@
 #include "ployzctl/client/gateway/gateway.h"
 #include "ployzctl/client/values/values.h"
 #include "ployzctl/client/workload/workload.h"
-#include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/core.h"
 
 struct policy;
+
+#define HELP_NO_PORT_CHECK "accept new instances that do not answer where the old ones do"
 
 /* --- manifest-file.c */
 
@@ -336,26 +336,10 @@ int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool sho
 /* If a volume has been deleted, names its backup and requires a confirmation. */
 int mistakes_confirm_rollback(struct deploy_task *task);
 
-/* --- deploy-control.c */
-
-extern const struct verb_options options_control, options_sweep;
-int verb_deploy_attach(struct ployzctl *ctl, const struct command *command);
-int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command);
-int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
-
 /* --- sweep.c */
 
 /* Sweeps one namespace, and returns the exit code. See struct follow_options for `shared`. */
 int sweep_run(struct ployzctl *ctl, char *ns, bool shared);
-
-/* --- deploys.c */
-
-int verb_deploy_ls(struct ployzctl *ctl, const struct command *command);
-int verb_deploy_show(struct ployzctl *ctl, const struct command *command);
-
-/* --- diff.c */
-
-int verb_diff(struct ployzctl *ctl, const struct command *command);
 
 /* --- ns-gather.c: the int functions return like await_answer(), and the caller clears `ret` in
  * every case */
@@ -389,23 +373,5 @@ int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *r
 /* Returns an array with the head of each revision, as a new reference. */
 json_t *ns_history_json(const struct ns_history *history);
 void ns_history_clear(struct ns_history *history);
-
-/* --- ns.c */
-
-int verb_ns_ls(struct ployzctl *ctl, const struct command *command);
-int verb_ns_show(struct ployzctl *ctl, const struct command *command);
-int verb_ns_history(struct ployzctl *ctl, const struct command *command);
-
-/* --- policy.c */
-
-#define POLICY_KEYS 14 /* number of keys that `ns policy` can set */
-/* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno
- * and sets `failure`. */
-int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
-void policy_print(FILE *to, const struct policy *policy);
-extern const struct verb_options options_ns_policy;
-int verb_ns_policy(struct ployzctl *ctl, const struct command *command);
-
-#define HELP_NO_PORT_CHECK "accept new instances that do not answer where the old ones do"
 
 #endif

@@ -1,6 +1,6 @@
 /* Makes a deploy task return a namespace to an earlier revision. */
+#include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/client/deploy/rollback-values.h"
-#include "ployzctl/data/volumes/volumes.h"
 
 static int refuse_missing(const char *ns, const struct revision *revision)
 {

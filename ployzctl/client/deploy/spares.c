@@ -3,7 +3,7 @@
 #include "ployzctl/client/deploy/spares.h"
 
 #include "lib/model/rules/spare.h"
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/deploy/deploy.h"
 
 #define PLANS_AT_ONCE 8
 #define COPY_POLL_USEC 200000ull

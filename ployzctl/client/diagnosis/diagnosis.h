@@ -1,11 +1,12 @@
 /* The diagnosis: gather.c asks the cluster once, and pure files derive the problems from the
  * answers. `status`, `doctor`, `describe`, alerts, metrics and the page show the result.
  *
- * It may use access/, gateway/, ployzctl/ and lib/. */
+ * It may use core/, secrets/, gateway/, workload/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DIAGNOSIS_H
 #define PLOYZ_PLOYZCTL_DIAGNOSIS_H
 
 #include "lib/model/cluster/quorum.h"
+#include "lib/model/recovery/risk.h"
 #include "lib/store/timetable.h"
 #include "ployzctl/client/diagnosis/records.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
@@ -304,5 +305,15 @@ void status_gather_traffic(struct status *status);
  * like await_answer(). */
 int status_gather(struct status *status, struct failure *failure);
 void status_clear(struct status *status);
+
+/* --- risk-text.c */
+
+/* Prints one row for each loss. */
+/* The lines of a loss about its services after the failover, and those about its data. */
+void risk_print_returning(FILE *to, const struct risk_loss *loss);
+void risk_print_data(FILE *to, const struct risk_loss *loss);
+void risk_print_table(const struct risk *risk);
+/* Prints the indented lines that describe one loss. */
+void risk_print_loss(FILE *to, const struct risk_loss *loss);
 
 #endif

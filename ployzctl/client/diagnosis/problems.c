@@ -6,7 +6,7 @@
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/support.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 /* --- the store */
 

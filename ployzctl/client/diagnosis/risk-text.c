@@ -1,5 +1,5 @@
 /* Prints planned recoveries: one loss in full, or a table of several. */
-#include "ployzctl/cluster/machines/risk.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define LINE "  %-8s "
 

@@ -1,11 +1,11 @@
-/* The verbs `acme`, `cert`, `route pause`, `route resume` and `route trust`, and the steps of a
- * deploy that concern certificates and passwords.
+/* Waits for the gateways and reads their failed requests, and has the steps of a deploy that
+ * concern certificates and passwords.
  *
- * It may use ployzctl/, access/ and lib/. */
+ * It may use core/, secrets/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_GATEWAY_H
 #define PLOYZ_PLOYZCTL_GATEWAY_H
 
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/core/core.h"
 
 struct cert_request;
 struct certificate;
@@ -44,29 +44,5 @@ int obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
 			const struct cert_request *request);
 /* Returns the end of the certificate as YYYY-MM-DD, or NULL. The caller owns the result. */
 char *obtain_end_date(const struct certificate *certificate);
-
-/* --- acme.c */
-
-extern const struct verb_options options_acme_set;
-int verb_acme_set(struct ployzctl *ctl, const struct command *command);
-
-/* --- cert.c */
-
-int verb_cert_ls(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_cert_renew;
-int verb_cert_renew(struct ployzctl *ctl, const struct command *command);
-int verb_cert_ca(struct ployzctl *ctl, const struct command *command);
-int verb_cert_rotate(struct ployzctl *ctl, const struct command *command);
-
-/* --- pause.c */
-
-extern const struct verb_options options_route_pause;
-int verb_route_pause(struct ployzctl *ctl, const struct command *command);
-int verb_route_resume(struct ployzctl *ctl, const struct command *command);
-
-/* --- trust.c */
-
-extern const struct verb_options options_route_trust;
-int verb_route_trust(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -2,6 +2,7 @@
  * needs no key of its own for this, and certd can decrypt no other secret. */
 #include "lib/model/gateway/tls.h"
 #include "ployzctl/client/gateway/gateway.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 static bool is_lent(const struct tls_check *request, const struct setting *wanted)
 {

@@ -1,6 +1,6 @@
 /* Plans, signs, submits and follows a quorum change. */
 #include "lib/crypto/signature.h"
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/quorum/quorum.h"
 
 #define PROGRESS_USEC 200000ull
 

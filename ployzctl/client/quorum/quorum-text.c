@@ -1,6 +1,7 @@
 /* Formats the state of the quorum as text (pure). */
 #include "lib/store/streams.h"
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/quorum/quorum.h"
 
 #define MISSING_MAX 4 /* maximum number of missing subjects listed per mirror */
 

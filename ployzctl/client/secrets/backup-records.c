@@ -1,5 +1,5 @@
 /* Builds the member and secret records that a backup stores and a restore appends (pure). */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 #define RECIPIENT_BACKUP "backup"
 

@@ -1,7 +1,7 @@
 /* Finds the secrets whose values are on the disk of a removed machine, with the key for them. */
 #include "lib/model/cluster/alert.h"
 #include "lib/model/recovery/offsite.h"
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 enum use { USE_SERVICE, USE_REGISTRY, USE_ALERT, USE_OFFSITE, USE_GATEWAY, USE_COUNT };
 static const char *const renewals[USE_COUNT] = {

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_PLOYZCTL_READER_H
 #define PLOYZ_PLOYZCTL_READER_H
 
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 struct plaintext {
 	char *text;

@@ -1,7 +1,7 @@
 /* Seals secrets to the keys of all machines and their operators, including machines that join
  * later. */
 #include "lib/model/manifest/privileges.h"
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)

@@ -1,6 +1,6 @@
 /* Copies the secrets of a namespace to its branch, and removes those of a branch. A sealed value is
  * bound to its namespace, so agentd seals each again. */
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/client/secrets/secrets.h"
 
 struct secret_copies {
 	struct ployzctl *ctl;

@@ -2,7 +2,7 @@
  * values that a branch has in place of its source's. The int functions return 0, or an exit code
  * after printing an error.
  *
- * It may use ployzctl/, compose/, access/ and lib/. */
+ * It may use core/, compose/, secrets/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_VALUES_H
 #define PLOYZ_PLOYZCTL_VALUES_H
 

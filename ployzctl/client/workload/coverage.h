@@ -3,7 +3,7 @@
 #define PLOYZ_PLOYZCTL_COVERAGE_H
 
 #include "lib/store/timetable.h"
-#include "ployzctl/core/core.h"
+#include "ployzctl/client/workload/workload.h"
 
 enum coverage {
 	COVERAGE_WANTED,

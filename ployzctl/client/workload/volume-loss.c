@@ -1,5 +1,5 @@
 /* Names the volumes that the cluster loses with a machine (pure). */
-#include "ployzctl/core/core.h"
+#include "ployzctl/client/workload/workload.h"
 
 void volume_loss_add(struct volume_loss *loss, const struct head *head, const char *machine)
 {

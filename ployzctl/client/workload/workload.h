@@ -1,5 +1,7 @@
 /* The workload: what the committed manifests ask for, and what the machines run now. `status`,
- * `doctor`, `ps`, `ns ls` and `ns show` share it. */
+ * `doctor`, `ps`, `ns ls` and `ns show` share it.
+ *
+ * It may use core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_WORKLOAD_H
 #define PLOYZ_PLOYZCTL_WORKLOAD_H
 
@@ -163,5 +165,18 @@ bool lost_volumes_need_copies(const struct workload *workload);
 /* Returns the steps that continue on other copies of the volumes of a machine that does not answer,
  * or NULL. The caller owns the result. */
 char *lost_volumes_offers(const struct workload *workload, const char *machine);
+
+/* --- volume-loss.c (pure): what the cluster loses with a machine */
+struct volume_loss {
+	char **volumes; /* NS/VOLUME, with a remark if it is shared or uncommitted */
+	size_t binding; /* number of these that are not shared, and bind services to the machine */
+	size_t instances;
+};
+/* Adds what a namespace has on the machine with this id. */
+void volume_loss_add(struct volume_loss *loss, const struct head *head, const char *machine);
+/* Returns "volumes shop/data, shop/cache (shared)", or NULL if there is no volume. The caller owns
+ * the result. */
+char *volume_loss_text(const struct volume_loss *loss);
+void volume_loss_clear(struct volume_loss *loss);
 
 #endif

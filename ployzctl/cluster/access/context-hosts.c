@@ -1,5 +1,6 @@
 /* Keeps the hosts of a context file equal to the cluster's machines. The machine of a host is in a
  * comment, because an older ployzctl refuses an unknown key. */
+#include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/context.h"
 
 #define FILE_MAX_BYTES ((size_t)256 << 10)

@@ -7,6 +7,7 @@
 #include "lib/model/namespace/branch-env.h"
 #include "ployzctl/client/compose/compose.h"
 #include "ployzctl/client/secrets/reader.h"
+#include "ployzctl/cluster/access/access.h"
 
 /* --- set */
 

@@ -1,6 +1,7 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/client/deploy/spares.h"
 #include "ployzctl/client/gateway/hosts.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/context.h"
 

@@ -1,8 +1,10 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
 #include "lib/model/cluster/invite.h"
 #include "lib/model/cluster/nats-version.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/setup/remote.h"
 #include "ployzctl/cluster/setup/setup.h"
+#include "ployzctl/cluster/store/store.h"
 #include "ployzctl/core/context.h"
 
 static const struct config_row rows[] = {

@@ -1,5 +1,6 @@
 /* Reports where the store runs after a join, which may have migrated the store. */
 #include "ployzctl/cluster/setup/setup.h"
+#include "ployzctl/cluster/store/store.h"
 
 #define STATUS_USEC 250000ull
 /* Timeout of the migration. The inviting machine is unreachable while it copies the streams. */

@@ -1,6 +1,7 @@
 /* Runs the actions of remote.sh on several machines at once, and reports their results. */
 #include "ployzctl/cluster/setup/remote.h"
 
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/context.h"
 

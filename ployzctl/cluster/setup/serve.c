@@ -7,7 +7,6 @@
 #include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/multiplex.h"
-#include "ployzctl/report/inspect/inspect.h"
 
 #define TICKET_PORT_FIRST 32768
 #define TICKET_DIGITS 32

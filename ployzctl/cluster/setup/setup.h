@@ -2,7 +2,7 @@
  * steps, and `machine add` and `upgrade run`, which work on other machines. process.h declares the
  * child processes, and remote.h the work over ssh.
  *
- * It may use access/, diagnosis/, inspect/, ployzctl/, cluster/ and lib/. */
+ * It may use core/, diagnosis/, quorum/, access/, store/, machines/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_SETUP_H
 #define PLOYZ_PLOYZCTL_SETUP_H
 

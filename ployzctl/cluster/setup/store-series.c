@@ -2,6 +2,7 @@
  * the machines. No server may read the Raft log of another series, so the streams are migrated to
  * one new store, and from there to new stores on the same machines as before. */
 #include "lib/model/cluster/nats-version.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/setup/remote.h"
 #include "ployzctl/cluster/setup/setup.h"
 

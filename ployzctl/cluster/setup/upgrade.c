@@ -1,5 +1,6 @@
 /* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
 #include "lib/model/cluster/nats-version.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/setup/remote.h"
 #include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/core/context.h"

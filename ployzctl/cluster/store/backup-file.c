@@ -5,7 +5,7 @@
 #include <sodium.h>
 #include <unistd.h>
 
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/store/store.h"
 
 #define FORMAT_LINE "ployz backup 1\n"
 #define LINE_BYTES 128

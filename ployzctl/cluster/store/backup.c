@@ -1,5 +1,6 @@
 /* `ployzctl backup`, `backup key` and `backup show`: create and inspect encrypted backups. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/cluster/store/store.h"
 #include "ployzctl/core/key-files.h"
 
 #include <unistd.h>

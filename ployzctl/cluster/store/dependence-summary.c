@@ -1,5 +1,6 @@
 /* Prints where the store runs, or that the cluster depends on one machine's keys. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/cluster/store/store.h"
 
 void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
 			      const char *summary)

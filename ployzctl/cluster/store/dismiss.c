@@ -1,7 +1,7 @@
 /* `ployzctl store dismiss`: lists the changes that the machines report as lost, and ends their
  * reports. */
 #include "lib/model/cluster/lost.h"
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/store/store.h"
 
 static void print(const struct ployzctl *ctl, const struct lost_report *all, bool complete)
 {

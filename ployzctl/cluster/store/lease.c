@@ -1,7 +1,7 @@
 /* `ployzctl lease ls`, `show` and `break`: inspect and break the leases of namespaces. */
 #include <inttypes.h>
 
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/store/store.h"
 #include "ployzctl/core/older.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */

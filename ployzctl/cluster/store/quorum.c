@@ -1,5 +1,6 @@
 /* `ployzctl quorum`, `recover` and `upgrade plan`: show and change which machines run the store. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/quorum/quorum.h"
+#include "ployzctl/cluster/store/store.h"
 
 struct quorum_options {
 	char **with;

@@ -1,4 +1,4 @@
-/* The conditions for which `store repair` waits (part of cluster.h). */
+/* The conditions for which `store repair` waits (part of store.h). */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_REPAIR_PROGRESS_H
 #define PLOYZ_PLOYZCTL_CLUSTER_REPAIR_PROGRESS_H
 

@@ -1,6 +1,7 @@
 /* `ployzctl store repair`: rebuilds one of several stores from the others. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/store/repair-progress.h"
+#include "ployzctl/cluster/store/store.h"
 
 #define QUORUM_POLL_USEC 1000000ull
 #define START_USEC (40 * 1000000ull)  /* timeout of the request, which compares all entries */

@@ -1,5 +1,7 @@
 /* `ployzctl restore`: uploads a backup to meshd and has meshd create a store from it. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/quorum/quorum.h"
+#include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/cluster/store/store.h"
 
 struct restore_options {
 	char *key;

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "lib/model/cluster/store.h"
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/store/store.h"
 
 #define COMPACT_KEEP "16"
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every

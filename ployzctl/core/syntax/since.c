@@ -2,7 +2,7 @@
 #include <ctype.h>
 #include <time.h>
 
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/core/syntax/syntax.h"
 
 #define SECOND 1000000ull
 

@@ -58,4 +58,13 @@ char *synonyms_family(const char *word);
 /* Returns the next step for one or two words that are a verb of another program, or NULL. */
 const char *synonyms_counterpart(const char *words);
 
+/* --- since.c */
+
+/* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
+ * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
+int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
+/* The same for --until. A time includes its whole second, and may be in the future. */
+int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
+		      struct failure *failure);
+
 #endif

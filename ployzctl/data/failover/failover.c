@@ -2,8 +2,8 @@
  * keeps no record of its own: each plan is of what the lost machines still have. */
 #include "ployzctl/data/failover/failover.h"
 
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/gateway/hosts.h"
-#include "ployzctl/cluster/machines/risk.h"
 
 /* For a lease, unless --wait is given. Schedules keep running while a machine is lost. */
 #define DEFAULT_WAIT_USEC (300 * 1000000ULL)

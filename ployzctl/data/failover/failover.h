@@ -1,7 +1,7 @@
 /* `ployzctl failover`: carries out the recovery that placerd plans for `risk`.
  *
- * It may use ployzctl/, gateway/, diagnosis/, deploy/, volume/, data/, cluster/, offsite/ and lib/.
- * The int functions return 0, or an exit code after printing an error. */
+ * It may use core/, gateway/, diagnosis/, quorum/, deploy/, copies/, offsite/ and lib/. The int
+ * functions return 0, or an exit code after printing an error. */
 #ifndef PLOYZ_PLOYZCTL_FAILOVER_H
 #define PLOYZ_PLOYZCTL_FAILOVER_H
 

@@ -1,6 +1,7 @@
 /* Checks that the machines of a failover are lost, and replaces the store if it is lost with them.
  */
 #include "ployzctl/client/diagnosis/witnesses.h"
+#include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/data/failover/failover.h"
 
 #define CHECK_USEC 500000ULL

@@ -1,6 +1,7 @@
 /* Brings a volume or an image of a backup to a machine, which downloads it itself if it can. The
  * command submits each import, so the deploy is that of its operator; a task only supplies the
  * bytes. */
+#include "ployzctl/client/attach/attach.h"
 #include "ployzctl/data/offsite/download.h"
 
 #define TICKET_POLL_USEC 100000ull

@@ -3,17 +3,14 @@
  * One backup is several restic snapshots, its parts, and a catalogue that is written last. A part
  * that no catalogue names is debris.
  *
- * It may use ployzctl/, access/, values/, gateway/, diagnosis/, deploy/, volume/, data/, daily/,
- * cluster/, inspect/ and lib/. Unless noted otherwise, the int functions return like
- * await_answer(). */
+ * It may use syntax/, core/, secrets/, diagnosis/, deploy/, copies/, attach/, volumes/, redeploy/
+ * and lib/. Unless noted otherwise, the int functions return like await_answer(). */
 #ifndef PLOYZ_PLOYZCTL_OFFSITE_H
 #define PLOYZ_PLOYZCTL_OFFSITE_H
 
 #include "lib/model/cluster/backup.h"
 #include "lib/model/recovery/offsite.h"
-#include "ployzctl/app/containers/containers.h"
 #include "ployzctl/data/offsite/repository.h"
-#include "ployzctl/report/inspect/inspect.h"
 
 #define OFFSITE_FORMAT 1 /* of the recovery file, the tags and the catalogue */
 #define NEXT_NEWER "use the version of Ployz that wrote it, or a later one"

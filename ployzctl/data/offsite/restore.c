@@ -3,6 +3,7 @@
  * has done. */
 #include "ployzctl/data/offsite/restore.h"
 #include "ployzctl/data/redeploy/branch-values.h"
+#include "ployzctl/data/redeploy/redeploy.h"
 
 struct recovering {
 	struct ployzctl *ctl;

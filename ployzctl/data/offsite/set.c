@@ -3,6 +3,7 @@
 #include <pwd.h>
 #include <sys/stat.h>
 
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/data/offsite/save.h"
 
 #define CRON_DEFAULT "17 2 * * *"

@@ -2,9 +2,10 @@
 #include "lib/codec/text.h"
 #include "lib/model/namespace/branch-env.h"
 #include "lib/model/rules/mounts.h"
+#include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/deploy/branch-variables.h"
 #include "ployzctl/data/redeploy/branch-values.h"
-#include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/data/redeploy/redeploy.h"
 
 struct branch_options {
 	char *volumes;

@@ -1,4 +1,5 @@
 /* `ployzctl migrate`: moves a service, with its volumes, to another machine. */
+#include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 struct migrate_options {

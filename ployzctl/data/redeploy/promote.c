@@ -1,5 +1,6 @@
 /* `ployzctl promote`: deploys the images of a branch with the manifest of its source. */
-#include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/data/redeploy/redeploy.h"
 
 static const struct config_row rows[] = {
 	OPTION_DEPLOY_DRY_RUN,

@@ -1,5 +1,6 @@
 /* `ployzctl rollback`: deploys an earlier revision again, with its original image digests. */
 #include "ployzctl/client/deploy/rollback-values.h"
+#include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 struct rollback_options {

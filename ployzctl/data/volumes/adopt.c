@@ -1,5 +1,5 @@
 /* `ployzctl volume adopt`: records data that a machine already has as a volume. */
-#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/data/volumes/volumes.h"
 
 struct adopt_options {
 	char *on;

@@ -1,6 +1,5 @@
 /* `ployzctl ns rm`: deploys an empty manifest, and with --volumes also deletes the volumes. */
-#include "ployzctl/client/copies/copies.h"
-#include "ployzctl/cluster/access/access.h"
+#include "ployzctl/data/volumes/volumes.h"
 
 struct ns_rm_options {
 	bool volumes;

@@ -1,5 +1,6 @@
 /* `ployzctl volume rm` and `prune`: delete a volume, or its snapshots and replaced copies. */
 #include "ployzctl/client/copies/selection.h"
+#include "ployzctl/data/volumes/volumes.h"
 
 struct rm_options {
 	char *on;

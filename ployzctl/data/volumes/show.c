@@ -1,5 +1,5 @@
 /* `ployzctl volume ls` and `show`: the records, copies and moves of volumes. */
-#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/data/volumes/volumes.h"
 
 static void add_row(struct table *table, const struct inventory_item *item)
 {

@@ -1,8 +1,8 @@
-/* The snapshots that a restore uses, and the writes that it loses (part of data.h). */
+/* The snapshots that a restore uses, and the writes that it loses (part of volumes.h). */
 #ifndef PLOYZ_PLOYZCTL_DATA_SNAPSHOT_CHOICE_H
 #define PLOYZ_PLOYZCTL_DATA_SNAPSHOT_CHOICE_H
 
-#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/data/volumes/volumes.h"
 
 /* A NULL `volume` matches all. With generation 0, only the preferred snapshot of each matches. */
 bool choice_is_named(const struct inventory *inventory, const struct inventory_item *item,

@@ -1,34 +1,13 @@
-/* The verbs that deploy with data, or copy it: `rollback`, `migrate`, `branch`, `promote`, and
- * `volume snapshot`, `standby`, `restore`, `accept`, `export` and `import`.
+/* The verbs `volume` and `ns rm`: they show, copy, restore, adopt and delete the data of volumes.
  *
- * It may use syntax/, ployzctl/, compose/, access/, values/, diagnosis/, deploy/, volume/ and lib/.
- */
-#ifndef PLOYZ_PLOYZCTL_DATA_H
-#define PLOYZ_PLOYZCTL_DATA_H
+ * It may use core/, secrets/, deploy/, copies/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_VOLUMES_H
+#define PLOYZ_PLOYZCTL_VOLUMES_H
 
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/workload/coverage.h"
 
 /* The int functions return 0, or an exit code after printing an error. */
-
-/* --- filling.c: a deploy that gives volumes other data */
-
-struct filling {
-	struct deploy_task task;
-	struct release *release; /* owned; may be NULL */
-};
-/* Reads the committed release of a head. `what` completes "cannot". */
-int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
-		    struct release **ret);
-/* Makes the task deploy the committed revision of a namespace. */
-int filling_redeploy(struct filling *filling, const struct inventory *inventory, const char *ns,
-		     const char *what);
-/* Has a volume get the data of a snapshot, on `machine`; see struct fill for `chosen`. */
-void filling_add(struct filling *filling, const struct inventory_item *snapshot,
-		 const char *machine, bool chosen);
-/* Prints the task's plan and its copies, or refuses them. */
-int filling_plan(struct filling *filling);
-void filling_clear(struct filling *filling);
 
 /* --- restore.c */
 
@@ -43,52 +22,10 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 extern const struct verb_options options_volume_restore;
 int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
 
-/* --- standby.c */
-
-/* Adds to `ret` the machine for the standby of each volume, and prints why. A volume for which none
- * is found is reported and left out. The inventory has the states of the namespace's copies. */
-int standby_choose(struct ployzctl *ctl, struct inventory *inventory, const struct head *head,
-		   char *const *volumes, struct pairs *ret);
-
-/* What `volume standby --all` does with one volume. */
-struct standby_site {
-	char *ns, *volume;
-	enum coverage coverage;
-	char *taken;   /* of its newest standby, or NULL */
-	char *machine; /* that gets the standby; NULL: it is not wanted, or see `obstacle` */
-	struct failure obstacle;
-	bool failed; /* the obstacle is a fault, and not a lack of machines or room */
-	/* The costs of a first standby. The first of the volumes that fail over together has all.
-	 */
-	int64_t bytes;
-	uint64_t pause_usec;
-};
-struct standby_sites {
-	struct standby_site *items;
-	size_t count;
-};
-/* Like standby_choose() for the last of the sites, but it prints nothing, and leaves spare room. */
-void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
-		     const struct head *head, struct standby_sites *sites);
-
 /* --- standby-all.c */
 
 extern const struct verb_options options_volume_standby;
 int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
-
-/* --- standby-survey.c */
-
-/* Adds a site for each volume of the head. The inventory has the states of its copies. */
-int standbys_survey(struct ployzctl *ctl, const struct timetable *timetable,
-		    struct inventory *inventory, const struct head *head,
-		    struct standby_sites *sites);
-void standby_sites_clear(struct standby_sites *sites);
-struct standby_options {
-	char *on;
-	uint64_t rate;
-	bool all;
-};
-int standby_check_arguments(const struct command *command);
 
 /* --- accept.c */
 
@@ -151,6 +88,10 @@ void pump_stop(const pid_t *pid);
 
 /* --- archive.c */
 
+extern const struct verb_options options_volume_export;
+int verb_volume_export(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_volume_import;
+int verb_volume_import(struct ployzctl *ctl, const struct command *command);
 /* Passes the archive of a snapshot through the pump. Returns like await_answer(). */
 int archive_receive(struct ployzctl *ctl, const char *machine, const struct volume_archive *request,
 		    const struct pump *pump, struct failure *failure);
@@ -160,28 +101,25 @@ void archive_warn_lacking(const struct inventory *inventory);
 struct submitted archive_send(struct ployzctl *ctl, struct deploy_request *request,
 			      const struct pump *pump);
 
-/* --- branch.c */
+/* --- show.c */
 
-/* Takes the words OLD=NEW of --host, which may be NULL. */
-int branch_take_hosts(char *const *words, struct lineage *lineage);
-/* Checks that the manifest can have a branch, and makes it that of `ns`. `parent` is the lineage of
- * the source, or NULL. `what` completes "cannot". */
-int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
-		 const struct lineage *parent, const char *what);
+int verb_volume_ls(struct ployzctl *ctl, const struct command *command);
+int verb_volume_show(struct ployzctl *ctl, const struct command *command);
 
-/* --- the verbs in archive.c, branch.c, promote.c, migrate.c and rollback.c */
+/* --- remove.c */
 
-extern const struct verb_options options_volume_export;
-int verb_volume_export(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_volume_import;
-int verb_volume_import(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_branch;
-int verb_branch(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_promote;
-int verb_promote(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_migrate;
-int verb_migrate(struct ployzctl *ctl, const struct command *command);
-extern const struct verb_options options_rollback;
-int verb_rollback(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_volume_rm, options_volume_prune;
+int verb_volume_rm(struct ployzctl *ctl, const struct command *command);
+int verb_volume_prune(struct ployzctl *ctl, const struct command *command);
+
+/* --- ns-rm.c */
+
+extern const struct verb_options options_ns_rm;
+int verb_ns_rm(struct ployzctl *ctl, const struct command *command);
+
+/* --- adopt.c */
+
+extern const struct verb_options options_volume_adopt;
+int verb_volume_adopt(struct ployzctl *ctl, const struct command *command);
 
 #endif

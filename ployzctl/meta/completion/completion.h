@@ -1,7 +1,7 @@
 /* Completion of command lines, for the shell functions in this folder. It reads the rows of the
  * verbs, and runs none.
  *
- * It may use syntax/, ployzctl/ and lib/. */
+ * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPLETION_H
 #define PLOYZ_PLOYZCTL_COMPLETION_H
 

@@ -2,7 +2,7 @@
  * a tool runs this program again with one verb, so the server has the rights of its context and no
  * others. SKILL.md teaches a model to use the tools.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_MCP_H
 #define PLOYZ_PLOYZCTL_MCP_H
 

@@ -1,15 +1,13 @@
 /* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route` and `dns`: they show the cluster
  * and change nothing.
  *
- * It may use syntax/, ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/, project/,
- * cluster/ and lib/. */
+ * It may use syntax/, core/, compose/, gateway/, workload/, diagnosis/, deploy/, copies/ and
+ * lib/. */
 #ifndef PLOYZ_PLOYZCTL_INSPECT_H
 #define PLOYZ_PLOYZCTL_INSPECT_H
 
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/cluster/access/access.h"
-#include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/core.h"
 
 #define STATUS_DEPLOYS 8 /* number of recent deploys shown */
@@ -86,15 +84,6 @@ void targets_clear(struct targets *targets);
  * Returns 0, or a negative errno and sets `failure`. */
 int targets_find(const struct targets *known, const char *name, struct targets *to,
 		 struct failure *failure);
-
-/* --- since.c */
-
-/* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
- * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
-int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
-/* The same for --until. A time includes its whole second, and may be in the future. */
-int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
-		      struct failure *failure);
 
 /* --- logs.c */
 

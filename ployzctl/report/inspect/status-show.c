@@ -347,7 +347,7 @@ static json_t *machines_json(const struct snapshot *snapshot)
 	return list;
 }
 
-static json_t *readiness_json(const struct status *status)
+static json_t *all_readiness_json(const struct status *status)
 {
 	json_t *list = json_array();
 
@@ -403,7 +403,7 @@ json_t *status_json(const struct status *status, const struct problem_list *prob
 	if (status->offsite)
 		json_object_set_new(json, "offsite",
 				    codec_encode(&offsite_state_schema, status->offsite));
-	json_object_set_new(json, "readiness", readiness_json(status));
+	json_object_set_new(json, "readiness", all_readiness_json(status));
 	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
 	json_object_set_new(intent, "machines", machines_json(status->snapshot));
 	return older_fields(json);

@@ -1,6 +1,6 @@
 /* The verbs `top`, `metrics`, `image ls` and `image prune`: what the cluster uses of its machines.
  *
- * It may use syntax/, ployzctl/, diagnosis/, deploy/, inspect/, web/ and lib/. */
+ * It may use syntax/, core/, diagnosis/, deploy/, inspect/, web/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_MONITOR_H
 #define PLOYZ_PLOYZCTL_MONITOR_H
 

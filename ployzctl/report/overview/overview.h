@@ -1,6 +1,6 @@
 /* The verb `describe`: one summary of the cluster, as data, as text and as JSON.
  *
- * It may use ployzctl/, access/, diagnosis/, deploy/, volume/, inspect/ and lib/. */
+ * It may use core/, workload/, diagnosis/, copies/, inspect/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_OVERVIEW_H
 #define PLOYZ_PLOYZCTL_OVERVIEW_H
 

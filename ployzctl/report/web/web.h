@@ -1,6 +1,6 @@
 /* The HTTP server of `metrics --listen` and `ui`: libmicrohttpd in the session's loop.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_WEB_H
 #define PLOYZ_PLOYZCTL_WEB_H
 

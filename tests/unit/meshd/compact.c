@@ -1,6 +1,6 @@
 /* Tests the answer to store.reclaim if the store or the quorum changes while it runs. */
+#include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
-#include "meshd/quorum/quorum.h"
 
 #include "tests/tap.h"
 

@@ -1,5 +1,7 @@
 /* Tests which problems alerts send and when, which ones a check cannot see, and the formats. */
-#include "ployzctl/automation/schedules/schedules.h"
+
+#include "ployzctl/automation/alerts/alerts.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 
 #include "tests/tap.h"
 

@@ -1,8 +1,9 @@
 /* Tests the backup file and the secrets in it. */
+#include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/cluster/store/store.h"
+
 #include <unistd.h>
 
-#include "ployzctl/cluster/access/access.h"
-#include "ployzctl/cluster/machines/machines.h"
 #include "tests/tap.h"
 
 static char *private_key, *public_key, *path;

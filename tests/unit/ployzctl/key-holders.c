@@ -1,6 +1,5 @@
 /* Tests which dependences on one machine's keys are reported, and with which next step. */
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/cluster/access/access.h"
 
 #include "tests/lib/keyring.h"
 #include "tests/tap.h"

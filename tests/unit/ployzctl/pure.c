@@ -2,6 +2,7 @@
 #include "lib/model/manifest/policy.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/store/store.h"
 #include "ployzctl/core/older.h"
 #include "ployzctl/meta/schema/schema.h"
 #include "ployzctl/report/inspect/inspect.h"

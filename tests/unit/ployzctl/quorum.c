@@ -1,5 +1,6 @@
 /* Tests the text output about the quorum. */
-#include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/client/quorum/quorum.h"
+
 #include "tests/lib/quorums.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"

@@ -1,7 +1,8 @@
 /* Tests the durations and times that `ployzctl logs --since` accepts. */
+#include "ployzctl/core/syntax/syntax.h"
+
 #include <time.h>
 
-#include "ployzctl/report/inspect/inspect.h"
 #include "tests/tap.h"
 
 #define NOW "2026-07-10T12:00:00.000Z"

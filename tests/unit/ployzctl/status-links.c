@@ -1,6 +1,6 @@
 /* Tests the links that `ployzctl doctor` names, and the stores that its step chooses. */
 #include "lib/model/cluster/quorum.h"
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "tests/tap.h"
 
 #define MACHINES_MAX 8

@@ -1,5 +1,6 @@
 /* Tests what `ployzctl doctor` reports about the versions of nats-server. */
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+
 #include "tests/tap.h"
 
 #define MACHINES 2

@@ -1,6 +1,6 @@
 /* Tests when `status` reports an off-site backup as overdue. */
 #include "lib/model/recovery/offsite.h"
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "tests/lib/parsed.h"
 
 /* All times are minutes since 2026-12-28T00:00:00Z, when the settings were stored. */

@@ -1,5 +1,6 @@
 /* Tests the notes of `ployzctl doctor` about what needs a restart. */
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
+
 #include "tests/tap.h"
 
 #define LIBC "\"replaced\":[\"libc.so.6\"]"

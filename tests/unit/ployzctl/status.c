@@ -1,8 +1,7 @@
 /* Tests each problem that `ployzctl status` can list, one at a time. */
 #include "lib/daemon/check.h"
 #include "lib/model/cluster/store.h"
-#include "ployzctl/client/deploy/deploy.h"
-#include "ployzctl/report/inspect/inspect.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 

@@ -1,0 +1,74 @@
+/* Chooses a replica, and exchanges a stream of frames with its agentd.
+ *
+ * Unless noted otherwise, the int functions return 0, or a negative errno and set `failure`. They
+ * leave it unset if a signal has ended the session.
+ *
+ * It may use syntax/, core/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_ATTACH_H
+#define PLOYZ_PLOYZCTL_ATTACH_H
+
+#include "lib/model/transfer/attach.h"
+#include "ployzctl/core/core.h"
+
+/* --- replica.c: chooses an instance, and opens a stream to it */
+
+struct replica {
+	struct target target;
+	struct head *head; /* NULL: not read yet */
+	size_t chosen;	   /* index of the slot that is tried first */
+};
+/* Reads the head, and checks that it has a matching slot. */
+int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *failure);
+/* Both return a socket that the caller owns. The first completes the request, which begins with
+ * `target`, for one slot after another until a machine accepts it. `ret_directory` may be NULL. */
+int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id subject,
+		 struct attach_target *target, bool *ret_directory, struct failure *failure);
+int replica_open_on(struct ployzctl *ctl, const char *machine, enum subject_id subject,
+		    const void *request, bool *ret_directory, struct failure *failure);
+void replica_clear(struct replica *replica);
+/* Refuses a service whose replicas cannot be set. Returns 0, or an exit code after printing an
+ * error that quotes `word`. */
+int scale_check(const struct service *service, const char *word);
+
+/* --- tool.c: a program at the other end of a pipe */
+
+struct tool {
+	const char *name;
+	pid_t pid;  /* 0: it is not running */
+	int fd;	    /* this end of the pipe, while it runs */
+	int status; /* from waitpid(), after tool_finish() */
+};
+/* `piped` is STDIN_FILENO or STDOUT_FILENO. argv[0] is borrowed. */
+int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure);
+/* Runs a program with these standard descriptors. Returns its wait status, or a negative errno. */
+int tool_run(const char *const *argv, char *const *environment, const int fds[3]);
+/* Closes the pipe, and waits for a successful exit. */
+int tool_finish(struct tool *tool, struct failure *failure);
+/* Kills the program if it is running. */
+void tool_clear(struct tool *tool);
+
+/* --- channel.c: the client's side of a stream of frames */
+
+struct channel_options {
+	int input; /* -1: none */
+	int output;
+	struct tool *producer;	 /* the input is complete only if this succeeds; may be NULL */
+	bool command;		 /* signals are passed on */
+	bool terminal;		 /* the terminal's size is passed on, and its input is raw */
+	uint64_t terminate_usec; /* for the command to exit after SIGTERM; 0: the default */
+	/* Both may be NULL. The first replaces read(2) on `input`; the second follows each event.
+	 */
+	ssize_t (*read)(void *userdata, void *buffer, size_t size);
+	void (*progress)(void *userdata);
+	void *userdata;
+};
+/* Blocks the signals that channel_run() handles. Call it before session_open(). */
+void channel_prepare(void);
+/* Sets `rows` and `columns` to the size of the terminal, if there is one. */
+void channel_measure(struct attach_command *command);
+/* Runs until the result arrives. Returns the exit code of the command, 128 plus the number of a
+ * signal that has ended the stream, or a negative errno. `failure` may be set in the first case
+ * too. */
+int channel_run(int socket, const struct channel_options *options, struct failure *failure);
+
+#endif

@@ -1,0 +1,38 @@
+/* The verbs that deploy a stored revision, with its data if necessary: `rollback`, `migrate`,
+ * `branch` and `promote`.
+ *
+ * The int functions return 0, or an exit code after printing an error.
+ *
+ * It may use syntax/, core/, compose/, secrets/, values/, deploy/, copies/, volumes/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_REDEPLOY_H
+#define PLOYZ_PLOYZCTL_REDEPLOY_H
+
+#include "ployzctl/core/core.h"
+
+/* --- branch.c */
+
+extern const struct verb_options options_branch;
+int verb_branch(struct ployzctl *ctl, const struct command *command);
+/* Takes the words OLD=NEW of --host, which may be NULL. */
+int branch_take_hosts(char *const *words, struct lineage *lineage);
+/* Checks that the manifest can have a branch, and makes it that of `ns`. `parent` is the lineage of
+ * the source, or NULL. `what` completes "cannot". */
+int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
+		 const struct lineage *parent, const char *what);
+
+/* --- promote.c */
+
+extern const struct verb_options options_promote;
+int verb_promote(struct ployzctl *ctl, const struct command *command);
+
+/* --- migrate.c */
+
+extern const struct verb_options options_migrate;
+int verb_migrate(struct ployzctl *ctl, const struct command *command);
+
+/* --- rollback.c */
+
+extern const struct verb_options options_rollback;
+int verb_rollback(struct ployzctl *ctl, const struct command *command);
+
+#endif
