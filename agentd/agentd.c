@@ -407,6 +407,7 @@ void agentd_free(struct agentd *agentd)
 	map_clear(&agentd->readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);
+	image_scans_clear(&agentd->image_dirs);
 	image_data_clear(&agentd->image_dirs);
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);

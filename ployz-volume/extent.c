@@ -30,7 +30,7 @@ int extent_open(const char *path, int flags, struct stat *ret_st)
 		return -errno;
 	if (fd >= 0)
 		return S_ISREG(ret_st->st_mode) ? fd_steal(&fd) : -ENOENT;
-	if (scan_is_race(error) || error == ENXIO || error == EISDIR)
+	if (verdict_is_race(error) || error == ENXIO || error == EISDIR)
 		return -ENOENT;
 	if (error == EACCES && (lstat(path, ret_st) < 0 || !S_ISREG(ret_st->st_mode)))
 		return -ENOENT;

@@ -40,7 +40,7 @@ int place_file(const char *path)
 {
 	int r = create(path);
 
-	if (r >= 0 || (r != -EEXIST && !scan_is_race(-r)))
+	if (r >= 0 || (r != -EEXIST && !verdict_is_race(-r)))
 		return r;
 	r = make_room(path);
 	return r < 0 ? r : create(path);

@@ -87,6 +87,11 @@ struct work {
 /* Does the job. The caller must be process 1 of a pid namespace, and is confined afterwards. */
 int work_run(struct work *work, struct failure *failure);
 struct sums;
+
+/* --- work-digest.c */
+
+/* Writes the volume to its disk. */
+int work_sync_volume(struct failure *failure);
 /* Reports the digests of SANDBOX_VOLUME; that of the contents only with `sums`. */
 int work_digest(const struct work *work, struct sums *sums, struct failure *failure);
 
@@ -205,8 +210,6 @@ typedef int (*scan_fn)(const struct scan_entry *entry, void *userdata, struct fa
 int scan_tree(const char *top, scan_fn visit, void *userdata, struct failure *failure);
 /* Like strcmp(), but the entries of a directory follow it immediately. */
 int scan_compare(const char *a, const char *b);
-/* Whether the errno means that an entry was removed or replaced after it had been listed. */
-bool scan_is_race(int error);
 
 /* A set of inodes, each with a number. NULL is the empty set. */
 struct inodes;
@@ -338,5 +341,7 @@ int verdict_judge(const struct verdict *verdict, int status, struct failure *fai
 /* Returns the next step after an errno, or NULL. */
 const char *verdict_hint(int error);
 void verdict_clear(struct verdict *verdict);
+/* Whether the errno means that an entry was removed or replaced after it had been listed. */
+bool verdict_is_race(int error);
 
 #endif

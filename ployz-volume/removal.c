@@ -87,7 +87,7 @@ int removal_receive(FILE *stream, struct failure *failure)
 	if (chdir(SANDBOX_VOLUME) < 0)
 		return fail_errno(failure, errno, "open the volume");
 	while ((r = receive_path(stream, path)) > 0)
-		if (apply(path) < 0 && !scan_is_race(errno))
+		if (apply(path) < 0 && !verdict_is_race(errno))
 			return fail_errno(failure, errno, "remove %s", path);
 	return r < 0 ? fail_errno(failure, -r, "read from the stream") : 0;
 }

@@ -14,11 +14,6 @@ struct scan {
 	char path[SCAN_PATH_MAX + NAME_MAX + 2];
 };
 
-bool scan_is_race(int error)
-{
-	return error == ENOENT || error == ENOTDIR || error == ELOOP;
-}
-
 static int rank(char c)
 {
 	return c == '/' ? 1 : 2 * (unsigned char)c;
@@ -58,7 +53,7 @@ static ssize_t read_names(int fd, char ***names)
 
 static int unreadable(const struct scan *scan, int error)
 {
-	return scan_is_race(error) ? 0 : fail_errno(scan->failure, error, "read %s", scan->path);
+	return verdict_is_race(error) ? 0 : fail_errno(scan->failure, error, "read %s", scan->path);
 }
 
 static int scan_entry(struct scan *scan, int parent, const char *name);

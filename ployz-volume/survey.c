@@ -179,7 +179,7 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 		note_busy(s, entry);
 		r = s->sums ? hash_contents(s, entry) : 0;
 	}
-	if (r < 0 && r != -ENODATA && !scan_is_race(-r))
+	if (r < 0 && r != -ENODATA && !verdict_is_race(-r))
 		return fail_errno(failure, -r, "read %s", entry->path);
 	return 0;
 }

@@ -54,7 +54,7 @@ static int errno_of(const char *line)
 /* Whether the error arises when a listed file is removed, truncated or replaced by another type. */
 static bool is_race(const char *line, int error)
 {
-	if (scan_is_race(error))
+	if (verdict_is_race(error))
 		return true;
 	/* Having replaced a directory by a hard link, rsync still asks for its default ACL. */
 	if (error == EACCES && str_starts(line, "rsync: [generator] get_acl: ") &&
@@ -114,4 +114,9 @@ int verdict_judge(const struct verdict *verdict, int status, struct failure *fai
 void verdict_clear(struct verdict *verdict)
 {
 	free(verdict->message);
+}
+
+bool verdict_is_race(int error)
+{
+	return error == ENOENT || error == ENOTDIR || error == ELOOP;
 }

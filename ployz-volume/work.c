@@ -31,15 +31,6 @@ static bool has_reflinks(void)
 		(geometry.flags & XFS_HAS_REFLINK));
 }
 
-static int sync_volume(struct failure *failure)
-{
-	_cleanup_close_ int fd = open(SANDBOX_VOLUME, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	if (fd < 0 || syncfs(fd) < 0)
-		return fail_errno(failure, errno, "write the volume to its disk");
-	return 0;
-}
-
 /* Without writeback, a write through a memory mapping does not change a file's ctime. */
 static int refuse_memory(struct failure *failure)
 {
@@ -138,7 +129,7 @@ static int run_send(const struct work *work, struct failure *failure)
 	work->report->total_bytes = changes.size_bytes - (job->blocks ? changes.hole_bytes : 0);
 	work->report->files = changes.files;
 	if (r == 0 && !job->frozen)
-		r = sync_volume(failure);
+		r = work_sync_volume(failure);
 	if (r == 0)
 		r = (job->blocks ? blocks_send : send_removals)(work, &changes, failure);
 	if (r == 0)
@@ -176,25 +167,8 @@ static int run_receive(const struct work *work, struct failure *failure)
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
 	if (r == 0)
-		r = sync_volume(failure);
+		r = work_sync_volume(failure);
 	return r == 0 && reception ? blocks_settle(reception, failure) : r;
-}
-
-int work_digest(const struct work *work, struct sums *sums, struct failure *failure)
-{
-	_cleanup_(survey_clear) struct survey survey = { 0 };
-	struct report *report = work->report;
-	int r = (work->job->frozen ? 0 : sync_volume(failure))
-			?: survey_tree(SANDBOX_VOLUME, sums, &survey, failure);
-
-	if (r < 0)
-		return r;
-	report->total_bytes = survey.size_bytes;
-	report->files = survey.files;
-	memcpy(report->digest, survey.digest, sizeof(survey.digest));
-	memcpy(report->contents, survey.contents, sizeof(survey.contents));
-	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");
-	return survey_refuse(&survey, failure);
 }
 
 /* There are sums only if the passes have sent blocks. */
@@ -223,7 +197,7 @@ static int run_import(const struct work *work, struct failure *failure)
 {
 	int r = lock_volume(failure) ?: tar_import(work, failure);
 
-	return r < 0 ? r : sync_volume(failure);
+	return r < 0 ? r : work_sync_volume(failure);
 }
 
 static int run_forget(const struct work *work, struct failure *failure)

@@ -58,7 +58,7 @@ static const struct recipient *recipient_of(const struct secret_version *urls, c
 	return urls ? secret_recipient(urls, to) : NULL;
 }
 
-bool alerts_may_run(const struct alerts *alerts, const char *machine)
+static bool alerts_may_run(const struct alerts *alerts, const char *machine)
 {
 	const struct keyring *keyring = &alerts->timerd->keyring;
 
@@ -138,35 +138,6 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	alerts->loaded = true;
 }
 
-static void start(struct alerts *alerts)
-{
-	static const struct projection_ops ops = { .entry = on_secret, .settled = on_settled };
-	_cleanup_free_ char *filter = secret_subject(SYSTEM_NAMESPACE, "*");
-	const struct projection_options options = {
-		.machine = alerts->timerd->machine,
-		.secrets = (const char *const[]){ filter, NULL },
-	};
-
-	alerts->projection = projection_new(alerts->timerd->daemon->bus, &options, &ops, alerts);
-	alerts->checks = checks_new(alerts->timerd, alerts->projection);
-}
-
-static void stop(struct alerts *alerts)
-{
-	checks_free(steal(alerts->checks));
-	projection_free(steal(alerts->projection));
-	map_clear(&alerts->secrets, secret_destroy);
-	alerts->loaded = false;
-}
-
-void alerts_advance(struct alerts *alerts)
-{
-	if (!alerts_count(alerts))
-		stop(alerts);
-	else if (!alerts->checks)
-		start(alerts);
-}
-
 /* --- `ployzctl alert check` */
 
 static void add_target(const struct alerts *alerts, const struct alert *alert,
@@ -199,9 +170,9 @@ static struct subprocess *start_command(const struct timerd *timerd, struct aler
 			   order->test ? ALERT_TEST_USEC : CHECK_USEC, fn, userdata);
 }
 
-struct subprocess *alerts_start_check(const struct alerts *alerts,
-				      const struct alert_memory *memory, const char *error,
-				      subprocess_fn fn, void *userdata)
+static struct subprocess *alerts_start_check(const struct alerts *alerts,
+					     const struct alert_memory *memory, const char *error,
+					     subprocess_fn fn, void *userdata)
 {
 	_cleanup_(alert_order_freep) struct alert_order *order =
 		codec_copy(&alert_order_schema,
@@ -213,8 +184,8 @@ struct subprocess *alerts_start_check(const struct alerts *alerts,
 	return start_command(alerts->timerd, order, fn, userdata);
 }
 
-struct alert_memory *alerts_answer(struct subprocess *process, int status, const char *output,
-				   char **ret_error)
+static struct alert_memory *alerts_answer(struct subprocess *process, int status,
+					  const char *output, char **ret_error)
 {
 	_cleanup_free_ char *text = status ? NULL : subprocess_answer(process, ALERT_MEMORY_MAX);
 	_cleanup_(strv_freep) char **lines = strv_split(output, "\n");
@@ -227,6 +198,43 @@ struct alert_memory *alerts_answer(struct subprocess *process, int status, const
 						     : "ployzctl has ended without a result",
 				     ERROR_BYTES);
 	return memory;
+}
+
+static const struct checks_ops checks_ops = {
+	.may_run = alerts_may_run,
+	.start_check = alerts_start_check,
+	.answer = alerts_answer,
+};
+
+/* --- starting and stopping the checks */
+
+static void start(struct alerts *alerts)
+{
+	static const struct projection_ops ops = { .entry = on_secret, .settled = on_settled };
+	_cleanup_free_ char *filter = secret_subject(SYSTEM_NAMESPACE, "*");
+	const struct projection_options options = {
+		.machine = alerts->timerd->machine,
+		.secrets = (const char *const[]){ filter, NULL },
+	};
+
+	alerts->projection = projection_new(alerts->timerd->daemon->bus, &options, &ops, alerts);
+	alerts->checks = checks_new(alerts->timerd, alerts->projection, &checks_ops);
+}
+
+static void stop(struct alerts *alerts)
+{
+	checks_free(steal(alerts->checks));
+	projection_free(steal(alerts->projection));
+	map_clear(&alerts->secrets, secret_destroy);
+	alerts->loaded = false;
+}
+
+void alerts_advance(struct alerts *alerts)
+{
+	if (!alerts_count(alerts))
+		stop(alerts);
+	else if (!alerts->checks)
+		start(alerts);
 }
 
 /* --- requests */

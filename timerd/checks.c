@@ -13,6 +13,7 @@
  * time, one of `timer`, `request`, `cas` and `process` is pending. */
 struct checks {
 	struct timerd *timerd;
+	const struct checks_ops *ops;
 	char *subject, *path;
 	struct observer *observer;
 	struct timer *timer;
@@ -113,7 +114,7 @@ static size_t rank(const struct checks *checks)
 
 	for (struct map_item *i = NULL; (i = map_next(&timerd->keyring.members, i));)
 		count += strcmp(i->key, timerd->machine) < 0 && is_reachable(checks, i->key) &&
-			 alerts_may_run(timerd->alerts, i->key);
+			 checks->ops->may_run(timerd->alerts, i->key);
 	return count;
 }
 
@@ -146,7 +147,7 @@ static bool takes_over(const struct checks *checks)
 		return true;
 	if (rank(checks))
 		return false;
-	return !runner || !alerts_may_run(checks->timerd->alerts, runner) ||
+	return !runner || !checks->ops->may_run(checks->timerd->alerts, runner) ||
 	       (!is_reachable(checks, runner) && !streq(runner, checks->replaced));
 }
 
@@ -174,7 +175,7 @@ static void on_checked(int status, const char *output, void *userdata)
 	struct alert_memory *memory = NULL;
 
 	free(steal(checks->error));
-	memory = alerts_answer(checks->process, status, output, &checks->error);
+	memory = checks->ops->answer(checks->process, status, output, &checks->error);
 	if (!memory && !streq(checks->error, checks->logged)) {
 		log_warning("cannot run the checks of the alerts: %s; retrying", checks->error);
 		free(checks->logged);
@@ -201,8 +202,8 @@ static void run_if_due(struct checks *checks)
 	}
 	checks->due_usec = now + ALERT_CHECK_MS * 1000ULL;
 	alert_memory_advance(checks->memory, now);
-	checks->process = alerts_start_check(checks->timerd->alerts, checks->memory, checks->error,
-					     on_checked, checks);
+	checks->process = checks->ops->start_check(checks->timerd->alerts, checks->memory,
+						   checks->error, on_checked, checks);
 }
 
 static void go_without_store(struct checks *checks)
@@ -319,7 +320,7 @@ static void on_timer(void *userdata)
 	struct checks *checks = userdata;
 	const struct timerd *timerd = checks->timerd;
 
-	if (alerts_may_run(timerd->alerts, timerd->machine))
+	if (checks->ops->may_run(timerd->alerts, timerd->machine))
 		stream_last(timerd->daemon->bus, STORE_DOMAIN, STREAM_STATUS, checks->subject,
 			    STORE_USEC, on_read, checks, &checks->request);
 	else
@@ -343,12 +344,14 @@ void checks_wake(struct checks *checks)
 	timer_arm_within(checks->timer, RETRY_USEC);
 }
 
-struct checks *checks_new(struct timerd *timerd, struct projection *projection)
+struct checks *checks_new(struct timerd *timerd, struct projection *projection,
+			  const struct checks_ops *ops)
 {
 	struct checks *checks = xcalloc(1, sizeof(*checks));
 	int r = 0;
 
 	checks->timerd = timerd;
+	checks->ops = ops;
 	checks->subject = subject_make(SUBJECT_ALERT_MEMORY, NULL, NULL);
 	checks->path = xasprintf("%s/alerts.json", timerd->config->daemon.state);
 	checks->memory = load(checks->path);

@@ -19,8 +19,9 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	struct timerd *timerd = userdata;
 	struct stream_entry entry = { subject, sequence, 0, data, size };
 
-	if (timetable_take(&timerd->timetable, &entry) || alerts_take(timerd->alerts, &entry) ||
-	    backups_take(timerd->backups, &entry))
+	if (timetable_take(&timerd->timetable, &entry) ||
+	    timerd->follow_ops->alerts_take(timerd->alerts, &entry) ||
+	    timerd->follow_ops->backups_take(timerd->backups, &entry))
 		return;
 	entry.data = data ?: "";
 	keyring_take(&timerd->keyring, &entry);
@@ -28,7 +29,7 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 
 static void view_changed(struct timerd *timerd)
 {
-	turns_reconsider(timerd);
+	timerd->follow_ops->turns_reconsider(timerd);
 	health_changed(timerd->daemon->health);
 	changed(timerd);
 }
@@ -77,7 +78,7 @@ void follow_take_state(struct timerd *timerd, const struct stream_entry *entry)
 	if (row && row->state_sequence >= entry->sequence)
 		return;
 	timetable_take(&timerd->timetable, entry);
-	turn_changed(timerd, name);
+	timerd->follow_ops->turn_changed(timerd, name);
 	changed(timerd);
 }
 
@@ -96,7 +97,7 @@ static void on_restart(void *userdata)
 {
 	struct timerd *timerd = userdata;
 
-	turns_reconsider(timerd);
+	timerd->follow_ops->turns_reconsider(timerd);
 	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));) {
 		struct timetable_row *row = i->value;
 
@@ -169,7 +170,8 @@ int follow_start(struct timerd *timerd)
  * alone. Each change replaces the consumers, which a fault of the store may have ended. */
 void follow_advance(struct timerd *timerd)
 {
-	const bool quiet = !alerts_count(timerd->alerts) && !timerd->store_in_doubt;
+	const bool quiet =
+		!timerd->follow_ops->alerts_count(timerd->alerts) && !timerd->store_in_doubt;
 
 	if (timerd->timetable.rows.count)
 		need_states(timerd);

@@ -93,11 +93,20 @@ static void timerd_clear(struct timerd *timerd)
 	free(timerd->own.public_key);
 }
 
+static const struct follow_ops follow_ops = {
+	.alerts_take = alerts_take,
+	.alerts_count = alerts_count,
+	.backups_take = backups_take,
+	.turn_changed = turn_changed,
+	.turns_reconsider = turns_reconsider,
+};
+
 static int run(int argc, char **argv)
 {
 	_cleanup_(config_freep) struct timerd_config config = { 0 };
 	_cleanup_(daemon_freep) struct daemon *daemon = NULL;
-	_cleanup_(timerd_clear) struct timerd timerd = { .config = &config };
+	_cleanup_(timerd_clear) struct timerd timerd = { .follow_ops = &follow_ops,
+							 .config = &config };
 	int r = daemon_new("timerd", SUMMARY, rows, NULL, &config, argc, argv, &daemon);
 
 	if (r <= 0)

@@ -92,6 +92,7 @@ struct timerd {
 	struct map outages;	   /* machine → struct outage; see outages.c */
 	struct map turns;	   /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
+	const struct follow_ops *follow_ops; /* borrowed */
 	struct alerts *alerts;
 	struct backups *backups;
 	struct map transfers; /* id → struct transfer; see offsite.c */
@@ -102,6 +103,14 @@ struct timerd {
 
 /* --- follow.c */
 
+/* The functions of the files that use the view; follow.c calls them when the view changes. */
+struct follow_ops {
+	bool (*alerts_take)(struct alerts *alerts, const struct stream_entry *entry);
+	size_t (*alerts_count)(const struct alerts *alerts);
+	bool (*backups_take)(struct backups *backups, const struct stream_entry *entry);
+	void (*turn_changed)(struct timerd *timerd, const char *name);
+	void (*turns_reconsider)(struct timerd *timerd);
+};
 /* Returns 0, or a negative errno that it has logged. */
 int follow_start(struct timerd *timerd);
 /* Turns off the heartbeats that are not needed; call it after every event. */
@@ -233,16 +242,6 @@ size_t alerts_count(const struct alerts *alerts);
 bool alerts_take(struct alerts *alerts, const struct stream_entry *entry);
 /* Starts or ends the checks, as the alerts require; call it after every event. */
 void alerts_advance(struct alerts *alerts);
-/* Whether the machine has an operator, and can decrypt the URLs of an alert. */
-bool alerts_may_run(const struct alerts *alerts, const char *machine);
-/* Starts `ployzctl alert check` for all alerts. `error` is as in struct alert_order. */
-struct subprocess *alerts_start_check(const struct alerts *alerts,
-				      const struct alert_memory *memory, const char *error,
-				      subprocess_fn fn, void *userdata);
-/* Returns the memory with which that command has answered, or NULL with the reason in *ret_error.
- * The caller owns both. */
-struct alert_memory *alerts_answer(struct subprocess *process, int status, const char *output,
-				   char **ret_error);
 /* Returns a new reference to an alert_report, or NULL if this machine cannot run the checks. */
 json_t *alerts_status(const struct alerts *alerts);
 void alerts_set(struct task *task);
@@ -250,8 +249,22 @@ void alerts_test(struct bus_call *call, void *request, void *userdata);
 
 /* --- checks.c: exists only while the cluster has an alert */
 
-/* `projection` is borrowed. */
-struct checks *checks_new(struct timerd *timerd, struct projection *projection);
+/* What the checks need from alerts.c. */
+struct checks_ops {
+	/* Whether the machine has an operator, and can decrypt the URLs of an alert. */
+	bool (*may_run)(const struct alerts *alerts, const char *machine);
+	/* Starts `ployzctl alert check` for all alerts. `error` is as in struct alert_order. */
+	struct subprocess *(*start_check)(const struct alerts *alerts,
+					  const struct alert_memory *memory, const char *error,
+					  subprocess_fn fn, void *userdata);
+	/* Returns the memory with which that command has answered, or NULL with the reason in
+	 * *ret_error. The caller owns both. */
+	struct alert_memory *(*answer)(struct subprocess *process, int status, const char *output,
+				       char **ret_error);
+};
+/* `projection` and `ops` are borrowed. */
+struct checks *checks_new(struct timerd *timerd, struct projection *projection,
+			  const struct checks_ops *ops);
 void checks_free(struct checks *checks);
 /* Decides at once, because the alerts or the machines have changed. */
 void checks_wake(struct checks *checks);

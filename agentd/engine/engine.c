@@ -503,6 +503,36 @@ static bool has_containerd_store(const json_t *info)
 	return false;
 }
 
+static enum http_flow on_reload(_unused_ int status, const char *data, size_t size, void *userdata)
+{
+	struct engine *engine = userdata;
+	_cleanup_json_ json_t *event = json_loadb(data, size, JSON_DISABLE_EOF_CHECK, NULL);
+	const char *value = NULL;
+
+	if (json_unpack(event, "{s:{s:{s:s}}}", "Actor", "Attributes", "live-restore", &value) == 0)
+		engine->stops_containers = streq(value, "false");
+	return HTTP_GO_ON;
+}
+
+static void on_reloads_end(_unused_ const struct http_answer *answer, void *userdata)
+{
+	((struct engine *)userdata)->reloads = NULL;
+}
+
+/* Tracks Docker's setting `live-restore`, which a reload of its configuration can change. */
+static void follow_live_restore(struct engine *engine, const json_t *info)
+{
+	const json_t *enabled = engine->podman ? NULL : json_object_get(info, "LiveRestoreEnabled");
+	_cleanup_free_ char *filters = http_escape("{\"type\":[\"daemon\"]}", NULL);
+	_cleanup_free_ char *path = xasprintf("/events?filters=%s", filters);
+
+	engine->stops_containers = json_is_false(enabled);
+	engine_cancel(steal(engine->reloads));
+	if (enabled)
+		engine_stream(engine, "GET", path, NULL, on_reload, on_reloads_end, engine,
+			      &engine->reloads);
+}
+
 static void on_info(const struct engine_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
@@ -524,7 +554,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
 	engine->apparmor = lists(json_object_get(answer->json, "SecurityOptions"), "name=apparmor");
-	live_restore_follow(engine, answer->json);
+	follow_live_restore(engine, answer->json);
 	engine->containerd = has_containerd_store(answer->json);
 	strv_free(steal(engine->unenforced));
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)

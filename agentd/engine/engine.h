@@ -412,10 +412,6 @@ char *address_choose(const struct address_use *use, const char *bridge, unsigned
 /* Returns the MAC address for a container with this IP address; owned by the caller. */
 char *address_mac(const char *address);
 
-/* --- live-restore.c */
-/* Sets `stops_containers` from the answer to /info, and keeps it current. */
-void live_restore_follow(struct engine *engine, const json_t *info);
-
 /* --- stats.c */
 void stats_ask(struct engine *engine, const char *container, uint64_t usec, engine_fn fn,
 	       void *userdata, struct engine_request **ret);

@@ -56,6 +56,7 @@ struct facts {
 	struct failure cloned;	/* set if another machine has the same id */
 };
 
+void fact_report_clear(struct report *report);
 /* Sends the reports whose changes the store has acknowledged. */
 void fact_list_report(struct fact_list *list);
 /* Writes each changed list whose pause has ended. `userdata` is the struct facts. */

@@ -303,3 +303,28 @@ void facts_generation(struct facts *facts, int64_t generation)
 		send_again(i->value);
 	deferred_schedule(facts->flush);
 }
+
+void fact_report_clear(struct report *report)
+{
+	free(report->subscriber);
+	codec_clear(&progress_schema, &report->progress);
+}
+
+void fact_list_report(struct fact_list *list)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < list->n_reports; i++) {
+		struct report *report = &list->reports[i];
+
+		if (report->version <= list->acked) {
+			progress_send(list->facts->agentd, report->subscriber, &report->progress);
+			fact_report_clear(report);
+		} else {
+			list->reports[kept++] = *report;
+		}
+	}
+	if (kept < list->n_reports)
+		memset(list->reports + kept, 0, (list->n_reports - kept) * sizeof(*list->reports));
+	list->n_reports = kept;
+}

@@ -16,12 +16,6 @@ struct facts *facts_new(struct agentd *agentd, const struct facts_ops *ops)
 	return facts;
 }
 
-static void report_clear(struct report *report)
-{
-	free(report->subscriber);
-	codec_clear(&progress_schema, &report->progress);
-}
-
 static void list_free(void *p)
 {
 	struct fact_list *list = p;
@@ -36,7 +30,7 @@ static void list_free(void *p)
 		instance_free(list->instances[i]);
 	free(list->instances);
 	for (size_t i = 0; i < list->n_reports; i++)
-		report_clear(&list->reports[i]);
+		fact_report_clear(&list->reports[i]);
 	free(list->reports);
 	failure_clear(&list->refused);
 	free(list->ns);
@@ -320,25 +314,6 @@ void facts_each(struct facts *facts, void (*fn)(struct instance *fact, void *use
 		for (size_t j = 0; j < list->n_instances; j++)
 			fn(list->instances[j], userdata);
 	}
-}
-
-void fact_list_report(struct fact_list *list)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0; i < list->n_reports; i++) {
-		struct report *report = &list->reports[i];
-
-		if (report->version <= list->acked) {
-			progress_send(list->facts->agentd, report->subscriber, &report->progress);
-			report_clear(report);
-		} else {
-			list->reports[kept++] = *report;
-		}
-	}
-	if (kept < list->n_reports)
-		memset(list->reports + kept, 0, (list->n_reports - kept) * sizeof(*list->reports));
-	list->n_reports = kept;
 }
 
 const struct failure *facts_refused(const struct facts *facts, const char *ns)

@@ -4,40 +4,16 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-static void on_copied(const struct volume_step *step, void *userdata)
-{
-	if (step->state != VOLUME_STEP_DONE || transfer_confirm(userdata))
-		transfer_step(userdata, step);
-}
-
 static void on_created(struct transfer *transfer)
 {
 	const struct volume_job job = { .kind = JOB_COPY,
 					.path = transfer->path,
 					.source = transfer->source };
 
-	transfer->job = job_start(transfer->agentd, &job, -1, on_copied, transfer);
+	transfer->job = job_start(transfer->agentd, &job, -1, adoption_on_copied, transfer);
 }
 
 /* --- an archive */
-
-void adoption_admit(int fd, void *userdata)
-{
-	struct transfer *transfer = userdata;
-	const struct volume_job job = { .kind = JOB_IMPORT, .path = transfer->path };
-
-	timer_free(steal(transfer->input));
-	transfer->job = job_start(transfer->agentd, &job, fd, on_copied, transfer);
-}
-
-void adoption_revoke(const struct failure *failure, void *userdata)
-{
-	struct transfer *transfer = userdata;
-
-	transfer_stop_work(transfer);
-	if (transfer->step.state == VOLUME_STEP_RUNNING)
-		transfer_fail(transfer, failure->hint, "%s", failure->message);
-}
 
 static void on_no_input(void *userdata)
 {
@@ -142,7 +118,8 @@ static void on_copy_listed(const struct map *volumes, const char *error, void *u
 				 transfer->agentd->config->daemon.machine, transfer->name);
 		transfer_fail(transfer, hint, "the copy has been replaced");
 	} else {
-		on_copied(&(const struct volume_step){ .state = VOLUME_STEP_DONE }, transfer);
+		adoption_on_copied(&(const struct volume_step){ .state = VOLUME_STEP_DONE },
+				   transfer);
 	}
 }
 

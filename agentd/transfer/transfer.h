@@ -202,6 +202,11 @@ void partials_expire(void *userdata);
 
 /* --- adoption.c: agentd.volume.adopt */
 void adoption_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- adoption-input.c */
+
+/* Receives the steps of the job that fills the new copy. */
+void adoption_on_copied(const struct volume_step *step, void *userdata);
 /* A ticket_fn for the archive of an import; `userdata` is the struct transfer. */
 void adoption_admit(int fd, void *userdata);
 /* An authority_fn: fails the import unless its archive is complete. */

@@ -66,8 +66,6 @@ void image_data_read(struct agentd *agentd, const struct instance *fact, const j
 bool image_data_is_used(const struct agentd *agentd, const char *instance);
 /* Returns the target (borrowed) of a directory that both instances mount, or NULL. */
 const char *image_data_shared(const struct agentd *agentd, const char *a, const char *b);
-/* Forgets the users that have no control. `lost`: no commit has removed them from their slots. */
-void image_data_release(struct agentd *agentd, bool lost);
 /* Adds the target and the name of each directory of the instance that has data. */
 void image_data_describe(const struct agentd *agentd, struct instance *instance);
 /* Removes the directory if it has neither users nor data to keep. */
@@ -93,5 +91,7 @@ void image_scans_serve(struct agentd *agentd, const char *ns, struct bus_call *c
 /* Called every second: scans what image_data_check() and image_data_collect() need. */
 void image_scans_poll(struct agentd *agentd);
 void image_scans_clear(struct image_dirs *dirs);
+/* Forgets the users that have no control. `lost`: no commit has removed them from their slots. */
+void image_data_release(struct agentd *agentd, bool lost);
 
 #endif

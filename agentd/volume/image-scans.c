@@ -205,3 +205,36 @@ void image_scans_poll(struct agentd *agentd)
 	}
 	start_jobs(agentd);
 }
+
+/* Returns whether the directory has lost a user. */
+static bool release(struct image_dir *dir, bool lost)
+{
+	const struct map *controls = &dir->agentd->controls;
+	_cleanup_(strv_freep) char **before = steal(dir->users);
+
+	for (char **user = before; user && *user; user++)
+		if (map_get(controls, *user))
+			strv_push(&dir->users, xstrdup(*user));
+	if (strv_count(before) == strv_count(dir->users))
+		return false;
+	if (dir->users)
+		return true;
+	dir->discarded |= dir->rival && map_get(controls, dir->rival);
+	dir->orphaned = lost;
+	dir->clean = false;
+	dir->scanned_usec = 0;
+	job_cancel(steal(dir->job));
+	return true;
+}
+
+void image_data_release(struct agentd *agentd, bool lost)
+{
+	bool changed = false;
+
+	for (struct map_item *i = NULL; (i = map_next(&agentd->image_dirs.map, i));)
+		changed |= release(i->value, lost);
+	if (!changed)
+		return;
+	image_data_save(agentd);
+	image_scans_poll(agentd);
+}

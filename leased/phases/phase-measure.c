@@ -1,7 +1,6 @@
 /* The `measure` phase: refuses a copy that cannot succeed, before anything is copied or stopped,
  * and chooses the method and the generation of each. */
 #include "leased/phases/phases.h"
-#include "leased/rollout/marks.h"
 
 #include <assert.h>
 

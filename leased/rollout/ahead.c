@@ -8,9 +8,6 @@ struct early {
 	struct store_read read, *read_taker;
 	uint64_t answered_usec; /* 0: no poll has seen the answer */
 };
-struct ahead {
-	struct map requests; /* from rpc_key() or read_key() to struct early */
-};
 
 static void early_free(void *value)
 {
@@ -21,11 +18,6 @@ static void early_free(void *value)
 	rpc_clear(&early->rpc);
 	read_clear(&early->read);
 	free(early);
-}
-
-struct ahead *ahead_new(void)
-{
-	return xcalloc(1, sizeof(struct ahead));
 }
 
 void ahead_free(struct ahead *ahead)
@@ -118,7 +110,7 @@ static struct early *find(const struct rollout *r, const char *key)
 	return early && early->use.phase == r->phase && !is_taken(early) ? early : NULL;
 }
 
-bool ahead_serve_rpc(struct rpc *rpc, const void *request)
+static bool serve_rpc(struct rpc *rpc, const void *request)
 {
 	struct rollout *r = rpc->rollout;
 	_cleanup_free_ char *key = NULL;
@@ -135,7 +127,7 @@ bool ahead_serve_rpc(struct rpc *rpc, const void *request)
 	return true;
 }
 
-bool ahead_serve_read(struct store_read *read, const char *stream, const char *subject)
+static bool serve_read(struct store_read *read, const char *stream, const char *subject)
 {
 	_cleanup_free_ char *key = read_key(stream, subject);
 	struct early *early = find(read->rollout, key);
@@ -147,7 +139,7 @@ bool ahead_serve_read(struct store_read *read, const char *stream, const char *s
 	return true;
 }
 
-bool ahead_cancel(struct rollout *r, const void *taker)
+static bool cancel(struct rollout *r, const void *taker)
 {
 	for (struct map_item *i = NULL; r->ahead && (i = map_next(&r->ahead->requests, i));) {
 		const struct early *early = i->value;
@@ -195,4 +187,14 @@ void ahead_poll(struct rollout *r)
 	for (struct map_item *i = NULL; r->ahead && (i = map_next(&r->ahead->requests, i));)
 		if (!poll_one(r, i->value))
 			early_free(map_remove(&r->ahead->requests, i->key));
+}
+
+struct ahead *ahead_new(void)
+{
+	struct ahead *ahead = xcalloc(1, sizeof(*ahead));
+
+	ahead->serve_rpc = serve_rpc;
+	ahead->serve_read = serve_read;
+	ahead->cancel = cancel;
+	return ahead;
 }

@@ -19,6 +19,16 @@ struct ahead_request {
 	uint64_t timeout_usec;
 };
 
+/* ahead.c uses rpc.c and store.c, so they call it through these pointers. */
+struct ahead {
+	struct map requests; /* private to ahead.c */
+	/* Each returns whether an early request will complete this one. */
+	bool (*serve_rpc)(struct rpc *rpc, const void *request);
+	bool (*serve_read)(struct store_read *read, const char *stream, const char *subject);
+	/* Returns whether the rpc or read was served early, and then cancels that request. */
+	bool (*cancel)(struct rollout *r, const void *taker);
+};
+
 struct ahead *ahead_new(void);
 void ahead_free(struct ahead *ahead);
 
@@ -30,11 +40,6 @@ uint64_t ahead_waited_usec(const struct rollout *r, enum subject_id subject);
 /* Forgets the requests for a phase that it has not taken yet. */
 void ahead_drop(struct rollout *r, enum phase phase);
 
-/* Each returns whether an early request will complete this one. */
-bool ahead_serve_rpc(struct rpc *rpc, const void *request);
-bool ahead_serve_read(struct store_read *read, const char *stream, const char *subject);
-/* Returns whether the rpc or read was served early, and then cancels that request. */
-bool ahead_cancel(struct rollout *r, const void *taker);
 /* Passes the answers on, and forgets those that can no longer be used. */
 void ahead_poll(struct rollout *r);
 

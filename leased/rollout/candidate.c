@@ -29,25 +29,6 @@ void candidate_free(struct candidate *c)
 	free(c);
 }
 
-bool candidate_stops_first(const struct candidate *c)
-{
-	return (c->action == SLOT_REPLACE || c->action == SLOT_REMOVE) &&
-	       c->slot->update == UPDATE_STOP_FIRST && c->slot->old;
-}
-
-const char *candidate_old_machine(const struct candidate *c)
-{
-	return c->slot->from ? c->slot->from : c->slot->machine;
-}
-
-uint64_t candidate_ready_usec(const struct candidate *c)
-{
-	struct ready ready;
-
-	service_ready(c->service, &ready);
-	return ready.running + ready_deadline_usec(&ready);
-}
-
 /* agentd fails a candidate that stays `starting`, with a better reason. This limit exceeds the
  * longest time that agentd may allow. */
 static uint64_t start_limit_usec(const struct candidate *c, const struct instance *instance)

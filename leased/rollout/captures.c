@@ -3,9 +3,6 @@
 
 #include "lib/model/rules/copy-ranking.h"
 
-#define DEPLOY_ID_CHARACTERS \
-	4 /* in the name of a snapshot; attempts at a revision differ in them */
-
 int captures_check(const struct deploy_request *request, struct failure *failure)
 {
 	const struct capture_request *capture = request->capture;
@@ -25,38 +22,6 @@ int captures_check(const struct deploy_request *request, struct failure *failure
 	return failure_set(failure, FAILURE_INVALID, NULL,
 			   "cannot execute the request: it must name a namespace and its volumes, "
 			   "and a machine only for a standby");
-}
-
-enum capture_kind captures_kind(const struct rollout *r)
-{
-	return r->request->capture ? (enum capture_kind)r->request->capture->kind : CAPTURE_DEPLOY;
-}
-
-const char *captures_site(const struct rollout *r, const char *volume)
-{
-	const struct capture_request *capture = r->request->capture;
-
-	if (!capture)
-		return NULL;
-	return capture->machine ?: pairs_get(&capture->sites, volume);
-}
-
-char *captures_name(const struct rollout *r)
-{
-	if (r->request->capture)
-		return xstrdup(r->request->capture->name);
-	return xasprintf("revision-%lld-%.*s", (long long)r->base->revision, DEPLOY_ID_CHARACTERS,
-			 r->request->deploy);
-}
-
-int64_t captures_keep(const struct rollout *r, const struct move *move)
-{
-	const struct volume *volume =
-		r->manifest ? manifest_volume(r->manifest, move->volume->name) : NULL;
-
-	if (captures_kind(r) != CAPTURE_DEPLOY)
-		return captures_kind(r) == CAPTURE_STANDBY;
-	return volume && volume->keep_snapshots ? volume->keep_snapshots : KEEP_SNAPSHOTS_DEFAULT;
 }
 
 char *captures_describe(const struct rollout *r)

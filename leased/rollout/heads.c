@@ -184,16 +184,6 @@ static void add_new_volumes(const struct rollout *rollout, struct head *head)
 	}
 }
 
-bool head_needs_names(const struct rollout *rollout)
-{
-	for (size_t i = 0; i < rollout->manifest->n_services; i++)
-		if (strv_count(rollout->manifest->services[i].aliases) ||
-		    strv_count(rollout->manifest->services[i].replace_with) ||
-		    strv_count(rollout->manifest->services[i].follow_addresses))
-			return rollout->plan->changes;
-	return false;
-}
-
 static void add_open_service(const struct rollout *rollout, struct open_deploy *open,
 			     const struct service *wanted)
 {

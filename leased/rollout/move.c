@@ -97,15 +97,6 @@ enum side move_retired(const struct move *move)
 	return move->survey.role == ROLE_MOVE ? SIDE_SOURCE : SIDE_RETIRED;
 }
 
-const struct move *move_of(const struct rollout *r, const char *volume)
-{
-	for (size_t i = 0; i < r->n_moves; i++)
-		if (streq(r->moves[i]->volume->name, volume) &&
-		    r->moves[i]->survey.role != ROLE_SNAPSHOT)
-			return r->moves[i];
-	return NULL;
-}
-
 bool moves_concern(const struct rollout *r, const struct service *service)
 {
 	for (size_t i = 0; service && i < service->n_mounts; i++)

@@ -78,8 +78,6 @@ bool move_is_clone(const struct move *move);
 bool move_has_passes(const struct move *move);
 /* Returns the side whose copy the commit replaces; its machine may be NULL. */
 enum side move_retired(const struct move *move);
-/* Returns the copy that becomes the volume's live one, or NULL. */
-const struct move *move_of(const struct rollout *rollout, const char *volume);
 /* Whether the service, which may be NULL, mounts a volume that gets a new copy. */
 bool moves_concern(const struct rollout *rollout, const struct service *service);
 /* Returns the generations of those copies, for a request to agentd. The caller owns them. */
@@ -104,13 +102,6 @@ const char *move_reason(const struct volume_step *step);
 /* --- captures.c */
 /* Returns 0, or a negative errno and sets `failure`. */
 int captures_check(const struct deploy_request *request, struct failure *failure);
-enum capture_kind captures_kind(const struct rollout *rollout);
-/* Returns the machine (borrowed) that gets the volume's snapshot, or NULL for its own. */
-const char *captures_site(const struct rollout *rollout, const char *volume);
-/* Returns how many snapshots of that kind stay; 0: all. */
-int64_t captures_keep(const struct rollout *rollout, const struct move *move);
-/* The caller owns both results. The second is NULL if the rollout takes no snapshot. */
-char *captures_name(const struct rollout *rollout);
 char *captures_describe(const struct rollout *rollout);
 /* Makes and takes the plan of a rollout that only takes snapshots. */
 enum phase_result captures_plan(struct rollout *rollout);
@@ -120,5 +111,13 @@ void captures_remember(struct rollout *rollout, const struct store_read *history
 /* --- pass.c: sends the changes of a volume once */
 void pass_begin(struct move *move, bool final);
 enum phase_result pass_poll(struct rollout *rollout, struct move *move);
+
+/* --- marks.c: the age and the marks of the copies that a rollout makes */
+
+/* Sets `source_epoch`, `age`, `marks` and `mark` from the answers of the survey. `retired` is the
+ * copy that the new one replaces, or NULL. Returns a negative errno with `failure` for the standby
+ * of a volume that is older than one of its standbys. */
+int marks_take(struct rollout *r, struct move *move, const struct volume_copy *retired,
+	       struct failure *failure);
 
 #endif

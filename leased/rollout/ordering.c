@@ -6,25 +6,6 @@
 
 #include "lib/model/rules/mounts.h"
 
-static bool is_new(const struct candidate *c)
-{
-	return c->service && c->action != SLOT_KEEP;
-}
-
-bool ordering_pauses(const struct candidate *c)
-{
-	return c->service && candidate_stops_first(c) && c->old_runs && !c->old_finished &&
-	       !c->quiet;
-}
-
-bool ordering_is_paused(const struct rollout *r)
-{
-	for (size_t i = 0; i < r->n_candidates; i++)
-		if (ordering_pauses(r->candidates[i]) && r->candidates[i]->old_stopped)
-			return true;
-	return false;
-}
-
 /* Whether a quiet candidate would write to the data of an older version that has yet to stop. */
 static bool shares_data(const struct rollout *r, const struct candidate *c)
 {
@@ -50,28 +31,6 @@ static bool depends_on_any(const struct service *service, const struct map *name
 
 /* --- pre_deploy: a service that waits for a command also waits for the command's dependencies */
 
-static void add_dependencies(const struct rollout *r, const struct service *service,
-			     struct map *needed)
-{
-	for (char **name = service->depends_on; name && *name; name++) {
-		const struct service *other = NULL;
-
-		if (!map_put(needed, *name, *name))
-			other = manifest_service(r->manifest, *name);
-		if (other)
-			ordering_find_needed(r, other, needed);
-	}
-}
-
-void ordering_find_needed(const struct rollout *r, const struct service *service,
-			  struct map *needed)
-{
-	add_dependencies(r, service, needed);
-	for (size_t i = 0; i < r->n_runs; i++)
-		if (map_get(&r->runs[i]->waiters, service->name))
-			add_dependencies(r, r->runs[i]->where->service, needed);
-}
-
 static bool waits_for_any(const struct rollout *r, const struct service *service,
 			  const struct map *names)
 {
@@ -93,11 +52,11 @@ static void find_waiters(const struct rollout *r, struct run *run)
 {
 	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
 
-	add_dependencies(r, run->where->service, &needed);
+	ordering_add_dependencies(r, run->where->service, &needed);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (is_new(c) && has_same_image(c, run->where) &&
+		if (candidate_is_new(c) && has_same_image(c, run->where) &&
 		    !map_get(&needed, c->service->name))
 			map_put(&run->waiters, c->service->name, run);
 	}
@@ -123,7 +82,7 @@ static void find_late(struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *c = r->candidates[i];
 
-		c->late = is_new(c) && (ordering_pauses(c) || shares_data(r, c));
+		c->late = candidate_is_new(c) && (ordering_pauses(c) || shares_data(r, c));
 		if (c->late)
 			map_put(&late, c->service->name, c);
 	}
@@ -132,7 +91,7 @@ static void find_late(struct rollout *r)
 		for (size_t i = 0; i < r->n_candidates; i++) {
 			struct candidate *c = r->candidates[i];
 
-			if (!is_new(c) || c->late ||
+			if (!candidate_is_new(c) || c->late ||
 			    !(map_get(&late, c->service->name) ||
 			      waits_for_any(r, c->service, &late)))
 				continue;
@@ -186,17 +145,12 @@ static bool has_run(const struct rollout *r, const struct candidate *c, uint64_t
 	return c->ran && r->now_usec - c->ran_usec >= usec;
 }
 
-static bool depends_on(const struct candidate *c, const struct candidate *other)
-{
-	return other->service && strv_contains(c->service->depends_on, other->service->name);
-}
-
 bool ordering_may_start(const struct rollout *r, const struct candidate *c)
 {
 	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
 		const struct candidate *other = r->candidates[i];
 
-		if (other->state != CANDIDATE_READY && depends_on(c, other) &&
+		if (other->state != CANDIDATE_READY && candidate_depends_on(c, other) &&
 		    !(has_run(r, other, READY_STARTED_USEC) &&
 		      strv_contains(c->service->depends_on_start, other->service->name)))
 			return false;
@@ -207,28 +161,9 @@ bool ordering_may_start(const struct rollout *r, const struct candidate *c)
 const struct candidate *ordering_find_unready(const struct rollout *r, const struct candidate *c)
 {
 	for (size_t i = 0; c->service->depends_on_start && i < r->n_candidates; i++)
-		if (r->candidates[i]->state != CANDIDATE_READY && depends_on(c, r->candidates[i]))
+		if (r->candidates[i]->state != CANDIDATE_READY &&
+		    candidate_depends_on(c, r->candidates[i]))
 			return r->candidates[i];
-	return NULL;
-}
-
-/* A service that may finish is a server if it has a health check, or if its old instance runs. */
-static bool may_be_job(const struct candidate *c)
-{
-	const struct service *service = c->service;
-
-	return service->once || (service->may_finish && !(service->ready && service->ready->exec) &&
-				 (!c->old_runs || c->old_finished));
-}
-
-const struct candidate *ordering_find_job(const struct rollout *r, const struct candidate *c)
-{
-	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
-		const struct candidate *other = r->candidates[i];
-
-		if (is_new(other) && !other->finished && may_be_job(other) && depends_on(c, other))
-			return other;
-	}
 	return NULL;
 }
 
@@ -237,9 +172,10 @@ const struct candidate *ordering_find_job(const struct rollout *r, const struct 
 static bool is_awaited(const struct rollout *r, const struct candidate *c)
 {
 	/* The verdict on a release that has crashed needs no pause. */
-	if (is_new(c) && !c->late && c->old_runs && crashes_observe(r, c))
+	if (candidate_is_new(c) && !c->late && c->old_runs && crashes_observe(r, c))
 		return true;
-	return is_new(c) && !c->late && (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
+	return candidate_is_new(c) && !c->late &&
+	       (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
 	       !has_run(r, c,
 			(candidate_ready_usec(c) + (c->service->once ? READY_ONCE_USEC : 0)) / 2);
 }

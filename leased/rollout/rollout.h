@@ -74,23 +74,13 @@ bool rollout_is_stopped(struct rollout *rollout, const char *point);
 /* Sets `quiet`, `slow` and `late` of the candidates, and the `waiters` of the runs. Call it once
  * the actions are final. */
 void ordering_prepare(struct rollout *rollout);
-/* Whether the replacement takes a service away from its clients until the commit. */
-bool ordering_pauses(const struct candidate *candidate);
-/* Whether such a pause has begun. */
-bool ordering_is_paused(const struct rollout *rollout);
 /* Whether the dependencies of the candidate's service let it start. */
 bool ordering_may_start(const struct rollout *rollout, const struct candidate *candidate);
 /* Whether a pre_deploy command has yet to succeed before the candidate starts. */
 bool ordering_awaits_run(const struct rollout *rollout, const struct candidate *candidate);
-/* Adds the names of all services that start before this one, also through others, to a set. */
-void ordering_find_needed(const struct rollout *rollout, const struct service *service,
-			  struct map *needed);
 /* Returns a dependency that is not ready, or NULL. */
 const struct candidate *ordering_find_unready(const struct rollout *rollout,
 					      const struct candidate *candidate);
-/* Returns a dependency that may be a job and has not finished, or NULL. */
-const struct candidate *ordering_find_job(const struct rollout *rollout,
-					  const struct candidate *candidate);
 /* Whether the candidate holds back, so that no pause includes what can be done before it. */
 bool ordering_holds(const struct rollout *rollout, const struct candidate *candidate);
 
@@ -180,8 +170,6 @@ struct head *head_with_volumes(const struct rollout *rollout, const char *now, c
  * else the one that it last ran under the same image name. NULL: its next start resolves the name.
  */
 const char *head_idle_digest(const struct rollout *rollout, const char *service);
-/* Whether that entry must also have `open.services`. */
-bool head_needs_names(const struct rollout *rollout);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
 /* Returns the largest encoded size that the result of head_next() can reach once all candidates are
  * ready, without the descriptions of images. Stores the size limit in *ret_limit. */
@@ -275,19 +263,49 @@ enum phase_result candidate_stop_old(struct rollout *rollout, struct candidate *
 enum phase_result candidates_stop_quiet(struct rollout *rollout, bool moved);
 /* Notes whether the new instance has finished, and warns of an accepted failure. */
 void candidate_take_finish(struct rollout *r, struct candidate *c, const struct instance *instance);
-/* Whether the old instance is stopped before the candidate starts. */
-bool candidate_stops_first(const struct candidate *candidate);
-const char *candidate_old_machine(const struct candidate *candidate);
 /* Sends a drain, stop or resume request for the instance that the candidate replaces. */
 void candidate_ask_old(struct rollout *rollout, struct candidate *candidate,
 		       enum subject_id subject);
+
+/* --- state.c */
+
+/* Whether the old instance is stopped before the candidate starts. */
+bool candidate_stops_first(const struct candidate *candidate);
+const char *candidate_old_machine(const struct candidate *candidate);
 /* Returns how long the candidate may take to become ready after it is started, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);
+enum capture_kind captures_kind(const struct rollout *rollout);
+/* Returns the machine (borrowed) that gets the volume's snapshot, or NULL for its own. */
+const char *captures_site(const struct rollout *rollout, const char *volume);
+/* Returns how many snapshots of that kind stay; 0: all. */
+int64_t captures_keep(const struct rollout *rollout, const struct move *move);
+/* The caller owns both results. The second is NULL if the rollout takes no snapshot. */
+char *captures_name(const struct rollout *rollout);
+/* Whether that entry must also have `open.services`. */
+bool head_needs_names(const struct rollout *rollout);
+/* Returns the copy that becomes the volume's live one, or NULL. */
+const struct move *move_of(const struct rollout *rollout, const char *volume);
+struct run *run_of(const struct rollout *rollout, const char *service);
+/* Whether the replacement takes a service away from its clients until the commit. */
+bool ordering_pauses(const struct candidate *candidate);
+/* Whether such a pause has begun. */
+bool ordering_is_paused(const struct rollout *rollout);
+/* Adds the names of all services that start before this one, also through others, to a set. */
+void ordering_find_needed(const struct rollout *rollout, const struct service *service,
+			  struct map *needed);
+/* Whether the rollout starts an instance for this slot. */
+bool candidate_is_new(const struct candidate *c);
+bool candidate_depends_on(const struct candidate *c, const struct candidate *other);
+/* Adds the services in `depends_on`, and all that they need. */
+void ordering_add_dependencies(const struct rollout *r, const struct service *service,
+			       struct map *needed);
+/* Returns a dependency that may be a job and has not finished, or NULL. */
+const struct candidate *ordering_find_job(const struct rollout *rollout,
+					  const struct candidate *candidate);
 
 /* --- run.c: pre_deploy */
 void run_free(struct run *run);
 enum phase_result run_poll(struct rollout *rollout, struct run *run);
-struct run *run_of(const struct rollout *rollout, const char *service);
 /* Whether the rollout accepts the failure of a service that runs once. */
 bool run_may_fail(const struct rollout *r, const struct candidate *c);
 /* Returns the volumes that a service mounts, for a request to agentd. The caller frees the array;

@@ -19,7 +19,9 @@ void rpc_on_progress(struct rpc *rpc, const char *machine)
 
 static void forget(struct rpc *rpc)
 {
-	if (rpc->state == RPC_WAITING && !ahead_cancel(rpc->rollout, rpc))
+	const struct ahead *ahead = rpc->state == RPC_WAITING ? rpc->rollout->ahead : NULL;
+
+	if (rpc->state == RPC_WAITING && !(ahead && ahead->cancel(rpc->rollout, rpc)))
 		rpc->rollout->ops->cancel_rpc(rpc);
 	failure_clear(&rpc->failure);
 	if (rpc->answer)
@@ -50,7 +52,7 @@ void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, 
 	}
 	rpc->sent_usec = rollout->now_usec;
 	rpc->state = RPC_WAITING;
-	if (!ahead_serve_rpc(rpc, request))
+	if (!rollout->ahead || !rollout->ahead->serve_rpc(rpc, request))
 		rollout->ops->ask(rpc, request, timeout_usec + rollout->slack_usec);
 }
 

@@ -13,14 +13,6 @@ void run_free(struct run *run)
 	free(run);
 }
 
-struct run *run_of(const struct rollout *r, const char *service)
-{
-	for (size_t i = 0; i < r->n_runs; i++)
-		if (streq(r->runs[i]->where->service->name, service))
-			return r->runs[i];
-	return NULL;
-}
-
 struct volume *volumes_of(const struct rollout *r, const struct service *service,
 			  const char *machine, size_t *ret_count, char ***ret_new)
 {

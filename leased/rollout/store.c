@@ -3,7 +3,9 @@
 
 void read_clear(struct store_read *read)
 {
-	if (read->state == RPC_WAITING && !ahead_cancel(read->rollout, read))
+	const struct ahead *ahead = read->state == RPC_WAITING ? read->rollout->ahead : NULL;
+
+	if (read->state == RPC_WAITING && !(ahead && ahead->cancel(read->rollout, read)))
 		read->rollout->ops->cancel_read(read);
 	for (size_t i = 0; i < read->n_entries; i++) {
 		free(read->entries[i].subject);
@@ -19,7 +21,7 @@ void read_begin(struct store_read *read, const char *stream, const char *subject
 {
 	read_clear(read);
 	read->state = RPC_WAITING;
-	if (ahead_serve_read(read, stream, subject))
+	if (read->rollout->ahead && read->rollout->ahead->serve_read(read, stream, subject))
 		return;
 	if (subject)
 		read->rollout->ops->read_last(read, stream, subject);

@@ -6,29 +6,10 @@
 #include "lib/store/stream.h"
 #include "lib/store/streams.h"
 
-#define STORE_NAME "store-" /* precedes the machine id in a store's server name */
-
 struct health_call {
 	stream_health_fn fn;
 	void *userdata;
 };
-
-bool stream_disk_full(const char *message, const char *server, struct failure *failure)
-{
-	_cleanup_free_ char *where = NULL;
-
-	if (!strstr(message, "no space left on device") && !strstr(message, "disk quota exceeded"))
-		return false;
-	if (str_starts(server ? server : "", STORE_NAME))
-		where = xasprintf(" on machine %.*s",
-				  (int)strcspn(server + strlen(STORE_NAME), "_"),
-				  server + strlen(STORE_NAME));
-	failure_set(failure, FAILURE_REFUSED,
-		    "free up space on that disk (run `ployzctl status` to identify it); writes "
-		    "then resume automatically, and running instances are not affected",
-		    "the store's disk%s is full: %s", where ? where : "", message);
-	return true;
-}
 
 /* Returns the server's error, or NULL if it is healthy. A busy server may report that it did not
  * accept a connection within 1 ms; that report is ignored, because the server did answer. */

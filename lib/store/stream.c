@@ -371,3 +371,22 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 
 	info_get(bus, domain, stream, request, timeout_usec, fn, userdata, ret);
 }
+
+#define STORE_NAME "store-" /* precedes the machine id in a store's server name */
+
+bool stream_disk_full(const char *message, const char *server, struct failure *failure)
+{
+	_cleanup_free_ char *where = NULL;
+
+	if (!strstr(message, "no space left on device") && !strstr(message, "disk quota exceeded"))
+		return false;
+	if (str_starts(server ? server : "", STORE_NAME))
+		where = xasprintf(" on machine %.*s",
+				  (int)strcspn(server + strlen(STORE_NAME), "_"),
+				  server + strlen(STORE_NAME));
+	failure_set(failure, FAILURE_REFUSED,
+		    "free up space on that disk (run `ployzctl status` to identify it); writes "
+		    "then resume automatically, and running instances are not affected",
+		    "the store's disk%s is full: %s", where ? where : "", message);
+	return true;
+}

@@ -182,8 +182,6 @@ struct watched_server {
 
 /* Creating the file <run>/restart/<nats or store> asks the supervisor to restart that server. */
 #define SERVERS_RESTART "restart"
-/* Requests the restart of `nats` or `store`; returns a negative errno after logging it. */
-int servers_restart(const struct meshd_config *config, const char *name);
 void servers_start(struct meshd *meshd);
 void servers_free(struct meshd *meshd);
 void servers_poll(struct meshd *meshd);
@@ -202,5 +200,12 @@ enum server_step {
 enum server_step server_decide(const struct watched_server *server, uint64_t now);
 /* Whether the server has free space for twice `bytes` (pure). */
 bool server_has_room(const struct watched_server *server, uint64_t bytes);
+
+/* --- servers-restart.c */
+
+/* Like servers_restart(), but it logs nothing. */
+int servers_request_restart(const struct meshd_config *config, const char *name);
+/* Requests the restart of `nats` or `store`; returns a negative errno after logging it. */
+int servers_restart(const struct meshd_config *config, const char *name);
 
 #endif

@@ -33,26 +33,9 @@ bool server_has_room(const struct watched_server *server, uint64_t bytes)
 	return !server->size || server->room >= 2 * bytes + DISK_ROOM_BYTES;
 }
 
-/* The supervisor (ployz-restart@.path or `ployzctl dev`) watches the directory. */
-static int request_restart(const struct meshd_config *config, const char *name)
-{
-	_cleanup_free_ char *directory = xasprintf("%s/" SERVERS_RESTART, config->daemon.run);
-	_cleanup_free_ char *path = xasprintf("%s/%s", directory, name);
-	int r = directory_make(directory, 0755);
-
-	return r < 0 ? r : file_write_atomic(path, "", 0, 0644);
-}
-
-int servers_restart(const struct meshd_config *config, const char *name)
-{
-	int r = request_restart(config, name);
-
-	return r < 0 ? log_errno(LOG_ERR, r, "cannot request the restart of ployz-%s", name) : 0;
-}
-
 static void restart(struct watched_server *server)
 {
-	int r = request_restart(server->meshd->config, server->name);
+	int r = servers_request_restart(server->meshd->config, server->name);
 
 	server->restart_usec = boot_now_usec();
 	server->restarts++;

@@ -23,12 +23,6 @@ struct attach_request {
 	uint64_t arrived;
 };
 
-/* An inbox of meshd is private to its machine. */
-char *attach_api(const struct meshd *meshd)
-{
-	return xasprintf("_INBOX.meshd.%s.mirror", meshd->machine);
-}
-
 static void request_free(struct attach_request *request)
 {
 	if (!request)
@@ -54,7 +48,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 {
 	struct meshd *meshd = userdata;
 	_cleanup_json_ json_t *json = json_bounded(message->data, message->size, 0, NULL);
-	_cleanup_free_ char *api = attach_api(meshd);
+	_cleanup_free_ char *api = poll_mirror_api(meshd);
 	const struct streams_row *row =
 		streams_find(json_string_value(json_object_get(json, "stream_name")));
 	struct attach_request **held;
@@ -79,7 +73,7 @@ static void on_request(const struct bus_message *message, void *userdata)
 
 int attach_start(struct meshd *meshd)
 {
-	_cleanup_free_ char *api = attach_api(meshd);
+	_cleanup_free_ char *api = poll_mirror_api(meshd);
 	_cleanup_free_ char *subject = xasprintf("%s." CREATE ">", api);
 	const int r =
 		bus_subscribe(meshd->bus, subject, on_request, meshd, &meshd->attach.subscription);

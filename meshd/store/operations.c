@@ -167,7 +167,7 @@ static int64_t complete_from(const struct meshd *meshd, enum streams_id id)
 
 json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id)
 {
-	_cleanup_free_ char *api = attach_api(meshd);
+	_cleanup_free_ char *api = poll_mirror_api(meshd);
 	json_t *config = streams_mirror_config(id);
 
 	streams_mark(config, meshd->marker->generation, meshd->marker->store);

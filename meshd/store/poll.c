@@ -120,7 +120,7 @@ static void read_mirror(struct polled_stream *mirror, const struct meshd *meshd,
 		json_object_get(json_object_get(mirror->config, "mirror"), "external");
 	const json_t *from =
 		json_object_get(json_object_get(mirror->config, "metadata"), MIRROR_COMPLETE_FROM);
-	_cleanup_free_ char *api = attach_api(meshd);
+	_cleanup_free_ char *api = poll_mirror_api(meshd);
 
 	mirror->attached =
 		json_number_value(json_object_get(json_object_get(info, "mirror"), "active")) >= 0;
@@ -406,4 +406,10 @@ void poll_within(struct meshd *meshd, uint64_t usec)
 {
 	if (meshd->timer)
 		timer_arm_within(meshd->timer, usec);
+}
+
+/* An inbox of meshd is private to its machine. */
+char *poll_mirror_api(const struct meshd *meshd)
+{
+	return xasprintf("_INBOX.meshd.%s.mirror", meshd->machine);
 }

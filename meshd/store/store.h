@@ -110,6 +110,8 @@ struct stall {
 	int64_t sequence; /* the mirror's last sequence */
 	uint64_t since;	  /* CLOCK_BOOTTIME when it stopped advancing; 0: not behind */
 };
+/* Returns the prefix to which a mirror sends its requests; the caller frees it. */
+char *poll_mirror_api(const struct meshd *meshd);
 
 /* --- verdict.c: checks the store against the marker and the local mirrors (pure) */
 
@@ -363,8 +365,6 @@ struct attach {
 	struct attach_request *held[STREAMS_COUNT]; /* NULL: the mirror does not wait */
 	uint64_t passed[STREAMS_COUNT]; /* CLOCK_BOOTTIME when a request was last passed on */
 };
-/* Returns the prefix to which a mirror sends its requests; the caller frees it. */
-char *attach_api(const struct meshd *meshd);
 /* Returns 0, or a negative errno after logging the reason. */
 int attach_start(struct meshd *meshd);
 /* Call this after each poll, when the next one has been scheduled. */

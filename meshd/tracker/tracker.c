@@ -23,15 +23,6 @@
 #define ISOLATED_USEC 30000000ull
 #define RESTART_AGAIN_USEC 5000000ull
 
-bool tracker_reaches(const struct tracker *tracker, const char *machine)
-{
-	const struct mesh *mesh = tracker->meshd->mesh;
-	const struct contact *contact = mesh ? map_get(&mesh->contacts, machine) : NULL;
-
-	return streq(machine, tracker->meshd->machine) ||
-	       (contact && (contact->reach.reachable || !contact->reach.known));
-}
-
 static bool coordinates(const struct tracker *tracker)
 {
 	return streq(tracker->note->coordinator, tracker->meshd->machine);

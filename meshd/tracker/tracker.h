@@ -77,8 +77,6 @@ bool tracker_server_runs(struct tracker *tracker);
 struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to);
 void tracker_take(struct tracker *tracker, const char *from, const struct quorum_sync *sync);
 void tracker_serve(struct meshd *meshd, struct direct_call *call, const void *request);
-/* Whether `machine` is the local machine or answers echo probes. */
-bool tracker_reaches(const struct tracker *tracker, const char *machine);
 /* Checks that the store is writable, which it is not during a migration. Returns 0, or a negative
  * errno with `failure` set. */
 int tracker_require_writable(const struct meshd *meshd, struct failure *failure);
@@ -89,6 +87,11 @@ void tracker_serve_restart(struct meshd *meshd, struct direct_call *call, const 
 json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
 void tracker_check(const struct tracker *tracker, struct problem_list *list);
+
+/* --- tracker-reach.c */
+
+/* Whether `machine` is the local machine or answers echo probes. */
+bool tracker_reaches(const struct tracker *tracker, const char *machine);
 
 /* --- objections.c: the objections of other machines to the store */
 

@@ -67,7 +67,7 @@ static void drain_together(const struct move *move)
 		if (!placing->path)
 			continue;
 		failure_clear(&failure);
-		failure.message = paths_explain(placing, placing->path, &failure.hint);
+		failure.message = volume_explain_path(placing, placing->path, &failure.hint);
 		to = NULL;
 	}
 	if (to && may_move(move->planning->input->relocation, names)) {
@@ -160,7 +160,7 @@ static char *loses_data(struct placing *placing, char **ret_hint)
 		   *path = placing->path ?: written_path(placing->service);
 
 	if (path && !shared && !move.unrecorded)
-		return paths_explain(placing, path, ret_hint);
+		return volume_explain_path(placing, path, ret_hint);
 	if (!shared && !move.unrecorded)
 		return NULL;
 	*ret_hint = shared ? hint_redeploy(placing->planning,
@@ -216,7 +216,7 @@ static void drain_slot(struct placing *placing, const struct slot *slot)
 		return;
 	}
 	if (!why)
-		why = filter_explain(placing, &hint);
+		why = hint_explain(placing, &hint);
 	stuck_keep(placing, slot, why, hint);
 }
 

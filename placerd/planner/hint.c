@@ -362,3 +362,95 @@ char *hint_bound(const struct placing *placing)
 		return hint_new_placement(placing, record);
 	return hint_filter(placing, home, filter);
 }
+
+/* Machines that failed for the same reason are grouped, to keep the message short. */
+struct group {
+	char *why;
+	char *machines;
+	size_t count;
+};
+#define GROUP_NAMES 3
+
+static void group_add(struct group **groups, size_t *n_groups, const char *machine, const char *why)
+{
+	struct group *group = NULL;
+	char *longer;
+
+	for (size_t i = 0; i < *n_groups; i++)
+		if (streq((*groups)[i].why, why))
+			group = &(*groups)[i];
+	if (!group) {
+		group = array_add(*groups, *n_groups);
+		group->why = xstrdup(why);
+	}
+	if (group->count++ < GROUP_NAMES) {
+		longer = xasprintf("%s%s%s", group->machines ? group->machines : "",
+				   group->machines ? ", " : "", machine);
+		free(group->machines);
+		group->machines = longer;
+	}
+}
+
+/* The next step is for the machine that passes the most filters; `ret_filter` receives the one
+ * that it fails. */
+static char *explain(const struct placing *placing, enum filter *ret_filter, char **ret_hint)
+{
+	const struct planning *planning = placing->planning;
+	struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ struct group *groups = NULL;
+	size_t n_groups = 0;
+	const struct host *nearest = NULL;
+
+	*ret_filter = FILTER_LIFE_CYCLE;
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		_cleanup_free_ char *why = NULL;
+		enum filter filter = filter_host(placing, &planning->hosts[i], true, &why);
+
+		if (filter == FILTER_COUNT)
+			continue;
+		if (!nearest || filter > *ret_filter) {
+			nearest = &planning->hosts[i];
+			*ret_filter = filter;
+		}
+		group_add(&groups, &n_groups, planning->hosts[i].view->member->id, why);
+	}
+	for (size_t i = 0; i < n_groups; i++) {
+		strbuf_printf(&text, "%s%s", i ? "; " : "", groups[i].machines);
+		if (groups[i].count > GROUP_NAMES)
+			strbuf_printf(&text, " and %zu others", groups[i].count - GROUP_NAMES);
+		strbuf_printf(&text, ": %s", groups[i].why);
+		free(groups[i].why);
+		free(groups[i].machines);
+	}
+	/* The next step for a lost volume would be the failover that is being refused. */
+	*ret_hint = *ret_filter > FILTER_VOLUME && renewal_fails_over(placing)
+			    ? NULL
+			    : hint_bound(placing);
+	if (!*ret_hint)
+		*ret_hint =
+			nearest ? hint_filter(placing, nearest, *ret_filter) : xstrdup(NEXT_STATUS);
+	return nearest ? strbuf_steal(&text) : xstrdup("the cluster has no machines");
+}
+
+char *hint_explain(const struct placing *placing, char **ret_hint)
+{
+	enum filter filter;
+	_cleanup_free_ char *reasons = explain(placing, &filter, ret_hint);
+
+	return xasprintf("no machine is eligible (%s)", reasons);
+}
+
+void hint_refuse(const struct placing *placing, int64_t slot)
+{
+	const char *name = placing->service->name;
+	enum filter filter;
+	_cleanup_free_ char *hint = NULL, *why = explain(placing, &filter, &hint);
+	char *path = xasprintf("services.%s%s", name, filter_path(filter));
+
+	if (slot < 0)
+		plan_refuse(placing->planning, path, hint, "cannot place service %s: %s", name,
+			    why);
+	else
+		plan_refuse(placing->planning, path, hint,
+			    "cannot place slot %lld of service %s: %s", (long long)slot, name, why);
+}

@@ -10,19 +10,6 @@ void remove_slot(struct planning *planning, const char *service, const struct sl
 	row->why = xstrdup(why);
 }
 
-char *lost_machine(const struct planning *planning, const char *machine)
-{
-	const struct host *host = host_find(planning, machine);
-
-	if (!host)
-		return xasprintf("machine %s is not a member", machine);
-	if (!host->view->probe)
-		return xasprintf("machine %s did not answer", machine);
-	if (!host->view->probe->engine)
-		return xasprintf("the container engine on machine %s cannot be reached", machine);
-	return NULL;
-}
-
 char *slot_down(const struct planning *planning, const struct slot *slot)
 {
 	char *lost = lost_machine(planning, slot->machine);

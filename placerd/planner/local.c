@@ -86,7 +86,7 @@ void local_warn_apart(struct planning *planning)
 			home = row;
 		}
 		if (!row || streq(row->machine, home->machine) ||
-		    paths_shared(placing, first->service) ||
+		    volume_shared_path(placing, first->service) ||
 		    (!arrives(placing, row) && !arrives(first, home)) ||
 		    (filter_has_placement(placing->service) &&
 		     filter_has_placement(first->service)))

@@ -21,7 +21,7 @@ static bool share_data(const struct placing *a, const struct placing *b)
 			if (volume_binds(a->planning, &a->service->mounts[i]) &&
 			    streq(a->service->mounts[i].volume, b->service->mounts[j].volume))
 				return true;
-	return a->path && paths_shared(a, b->service);
+	return a->path && volume_shared_path(a, b->service);
 }
 
 static void add_volume(struct move *move, const struct placing *placing, const char *name)

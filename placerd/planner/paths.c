@@ -5,20 +5,12 @@
 #include "lib/model/manifest/path.h"
 #include "lib/model/rules/mounts.h"
 
-const char *paths_shared(const struct placing *placing, const struct service *other)
-{
-	if (privileges_unlimited(placing->planning->plan->ns) ||
-	    placing->service->replicas == REPLICAS_GLOBAL || other->replicas == REPLICAS_GLOBAL)
-		return NULL;
-	return services_shared_path(placing->service, other);
-}
-
 static const char *shared_with_any(const struct placing *placing, const struct manifest *manifest)
 {
 	const char *path = NULL;
 
 	for (size_t i = 0; !path && i < manifest->n_services; i++)
-		path = paths_shared(placing, &manifest->services[i]);
+		path = volume_shared_path(placing, &manifest->services[i]);
 	return path;
 }
 
@@ -35,13 +27,6 @@ void paths_find(struct planning *planning)
 bool paths_bind(const struct placing *placing, const struct slot *slot)
 {
 	return placing->path && stuck_placement_holds(placing, slot);
-}
-
-char *paths_explain(const struct placing *placing, const char *path, char **ret_hint)
-{
-	*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE`",
-			      placing->planning->plan->ns, placing->service->name);
-	return xasprintf("the host path %s does not move with it", path);
 }
 
 /* Whether the service will have slots, but none on this machine. */
@@ -73,8 +58,9 @@ static const char *predecessor_elsewhere(const struct placing *placing, const st
 
 	for (size_t i = 0; input->before && i < input->before->n_services; i++) {
 		const struct service *old = &input->before->services[i];
-		const struct head_service *head =
-			paths_shared(placing, old) ? head_service(input->head, old->name) : NULL;
+		const struct head_service *head = volume_shared_path(placing, old)
+							  ? head_service(input->head, old->name)
+							  : NULL;
 
 		if (head && head->n_slots && !manifest_service(input->manifest, old->name) &&
 		    !streq(head->slots->machine, host->view->member->id))

@@ -168,13 +168,15 @@ void host_unclaim(struct host *host, const char *ns, const struct service *servi
 const struct instance *host_instance(const struct host *host, const char *id);
 /* Whether the instance is running and is not being stopped. */
 bool instance_runs(const struct instance *instance);
-
-/* --- address.c */
-
+/* Returns why instances cannot be removed from the machine (owned by the caller), or NULL. */
+char *lost_machine(const struct planning *planning, const char *machine);
 /* Like gateway_has_port(), for HTTPS. */
 bool gateway_has_https(const struct probe *probe, int64_t port, const char *address);
 /* Whether the machine's gateway listens for HTTP on this port and address (NULL: any address). */
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address);
+
+/* --- address.c */
+
 #define RESOLVER_PORT 53
 #define RESOLVER_OWNER "the cluster's resolver, dnsd"
 #define NEXT_RESOLVER                                                                             \
@@ -225,11 +227,8 @@ const char *filter_placement_key(const struct placement *placement, const struct
 bool filter_has_placement(const struct service *service);
 /* Whether the manifest has the service's committed `placement`. */
 bool filter_same_placement(const struct placing *placing);
-/* Returns why no machine is eligible, and the next step. The caller owns both. */
-char *filter_explain(const struct placing *placing, char **ret_hint);
-/* Adds a refusal that gives the relevant manifest field and each machine's reason for being
- * ineligible. A `slot` of -1 refers to the whole service. */
-void filter_refuse(const struct placing *placing, int64_t slot);
+/* Returns the manifest field that a filter concerns, relative to the service. */
+const char *filter_path(enum filter filter);
 
 /* --- hint.c; the caller owns the results */
 
@@ -275,17 +274,17 @@ void volumes_check(struct planning *planning);
 void volumes_plan(struct planning *planning);
 /* Whether the commit would record a new volume, or a volume's new machine. */
 bool volumes_change(const struct planning *planning);
+/* Like services_shared_path(), but NULL for global services and in the namespace `system`. */
+const char *volume_shared_path(const struct placing *placing, const struct service *other);
+/* Returns why the service stays with `path`, and the next step. The caller owns both. */
+char *volume_explain_path(const struct placing *placing, const char *path, char **ret_hint);
 
 /* --- paths.c */
 
-/* Like services_shared_path(), but NULL for global services and in the namespace `system`. */
-const char *paths_shared(const struct placing *placing, const struct service *other);
 /* Sets the `path` of each service. */
 void paths_find(struct planning *planning);
 /* Whether a deploy must leave the slot on its machine. */
 bool paths_bind(const struct placing *placing, const struct slot *slot);
-/* Returns why the service stays with `path`, and the next step. The caller owns both. */
-char *paths_explain(const struct placing *placing, const char *path, char **ret_hint);
 /* Returns a service (borrowed) whose data a slot on this machine would not share, or NULL. */
 const char *paths_apart(struct placing *placing, const struct host *host);
 /* Warns if the chosen machine may lack the data. `arbitrary`: the paths allow another one too. */
@@ -327,8 +326,6 @@ void renewal_snapshots(struct planning *planning);
 
 /* Fills `kept` and `lost`, and removes all other slots. Call it for all before slots_stay. */
 void slots_select(struct placing *placing);
-/* Returns why instances cannot be removed from the machine (owned by the caller), or NULL. */
-char *lost_machine(const struct planning *planning, const char *machine);
 /* Lists the kept instances that are not ready, and warns. Call it after placing all slots. */
 void slots_warn_unready(struct planning *planning);
 /* Returns why the slot's instance does not run, or NULL. The caller owns the string. */
@@ -350,11 +347,6 @@ void find_change(const struct placing *placing, const struct host *host, const s
 /* Adds to the plan the slots that are kept or replaced on their current machine. Must be called for
  * every service before slots_place. */
 void slots_stay(struct placing *placing);
-/* Keeps or replaces a slot on its machine. Returns the plan's row, or NULL if it cannot stay. */
-struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot);
-/* Starts slot `number` on `host`, in place of the committed `slot` unless that is NULL. */
-void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
-		 struct host *host, const char *why);
 /* Starts a global service on the eligible machines that lack it. Returns whether it has a slot. */
 bool slots_place_global(struct placing *placing);
 /* Places the slots that have no machine yet. */

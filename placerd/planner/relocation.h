@@ -1,9 +1,21 @@
 /* Relocations: the plans of a migration, a drain and a rebalance, and the slots that a restore
- * leaves alone. */
+ * leaves alone. It also declares the functions that add the row of one slot. */
 #ifndef PLOYZ_PLACERD_RELOCATION_H
 #define PLOYZ_PLACERD_RELOCATION_H
 
 #include "placerd/planner/planner.h"
+
+/* --- slots-row.c */
+
+/* Keeps or replaces a slot on its machine. Returns the plan's row, or NULL if it cannot stay. */
+struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot);
+char *slots_with_changes(const struct placing *placing, const char *why);
+struct plan_slot *slots_replace_here(struct placing *placing, struct host *host,
+				     const struct slot *slot, const struct instance *seen,
+				     const char *why);
+/* Starts slot `number` on `host`, in place of the committed `slot` unless that is NULL. */
+void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
+		 struct host *host, const char *why);
 
 /* --- move.c */
 
@@ -62,5 +74,10 @@ void paths_check_branches(struct planning *planning);
 
 /* Returns the next step for a mounted volume without a record. */
 char *hint_removed_volume(const struct planning *planning, const char *volume);
+/* Returns why no machine is eligible, and the next step. The caller owns both. */
+char *hint_explain(const struct placing *placing, char **ret_hint);
+/* Adds a refusal that gives the relevant manifest field and each machine's reason for being
+ * ineligible. A `slot` of -1 refers to the whole service. */
+void hint_refuse(const struct placing *placing, int64_t slot);
 
 #endif

@@ -96,11 +96,11 @@ static char *why_stuck(struct placing *placing, const struct slot *slot, char **
 	_cleanup_free_ char *state = record ? state_of(placing, record->machine) : NULL;
 
 	if (!record && placing->path)
-		return paths_explain(placing, placing->path, ret_hint);
+		return volume_explain_path(placing, placing->path, ret_hint);
 	if (!record && stuck_is_held(placing, slot))
 		return held_why(placing, slot, ret_hint);
 	if (!record || renewal_fails_over(placing))
-		return filter_explain(placing, ret_hint);
+		return hint_explain(placing, ret_hint);
 	*ret_hint = hint_migrate(placing);
 	return xasprintf("volume %s is on machine %s, which %s", record->name, record->machine,
 			 state);
@@ -163,7 +163,7 @@ static bool keep_lost(struct placing *placing, const struct slot *slot, const ch
 {
 	if (!has_engine(placing->planning) || !is_unchanged(placing, slot) ||
 	    !stuck_placement_holds(placing, slot)) {
-		filter_refuse(placing, slot->slot);
+		hint_refuse(placing, slot->slot);
 		return false;
 	}
 	stuck_keep(placing, slot, stays, hint);
@@ -178,7 +178,7 @@ static bool keep_reachable(struct placing *placing, const struct slot *slot, con
 	placing->tolerated = host_find(placing->planning, slot->machine);
 	row = slots_stay_one(placing, slot);
 	if (!row)
-		filter_refuse(placing, slot->slot);
+		hint_refuse(placing, slot->slot);
 	placing->tolerated = NULL;
 	if (row && row->action == SLOT_KEEP) {
 		row->stays = xstrdup(stays);

@@ -2,6 +2,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/mounts.h"
 
 static const struct volume *mounted(const struct planning *planning, const struct mount *mount)
 {
@@ -444,4 +445,19 @@ void volumes_check(struct planning *planning)
 				"manifest: its data stays on machine %s",
 				head->uncommitted[i].name, head->uncommitted[i].uncommitted,
 				head->uncommitted[i].machine);
+}
+
+const char *volume_shared_path(const struct placing *placing, const struct service *other)
+{
+	if (privileges_unlimited(placing->planning->plan->ns) ||
+	    placing->service->replicas == REPLICAS_GLOBAL || other->replicas == REPLICAS_GLOBAL)
+		return NULL;
+	return services_shared_path(placing->service, other);
+}
+
+char *volume_explain_path(const struct placing *placing, const char *path, char **ret_hint)
+{
+	*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE`",
+			      placing->planning->plan->ns, placing->service->name);
+	return xasprintf("the host path %s does not move with it", path);
 }

@@ -2,7 +2,9 @@
 #include "ployzctl/core/context.h"
 
 #include <ctype.h>
+#include <pwd.h>
 #include <regex.h>
+#include <unistd.h>
 
 #include "lib/codec/text.h"
 #include "ployzctl/core/key-files.h"
@@ -274,4 +276,12 @@ int context_pin(const struct global_options *options, char ***argv)
 	if (current || !context_exists(CONTEXT_DEFAULT))
 		strv_push(argv, xasprintf("--context=%s", current ?: CONTEXT_DEFAULT));
 	return 0;
+}
+
+char *context_user_name(void)
+{
+	const char *name = getenv("SUDO_USER");
+	const struct passwd *user = name && *name ? NULL : getpwuid(getuid());
+
+	return xstrdup(user ? user->pw_name : name && *name ? name : "unknown");
 }

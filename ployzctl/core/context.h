@@ -48,6 +48,9 @@ int context_save(const char *name, const struct context *context, struct failure
 /* Appends the options with which a child reaches this command's cluster with its rights, also after
  * a later `context use`. Returns 0, or an exit code after printing an error. */
 int context_pin(const struct global_options *options, char ***argv);
+/* Returns the name of the invoking user, who becomes the first operator of a new cluster. The
+ * caller owns the result. */
+char *context_user_name(void);
 
 /* --- ssh.c */
 struct ssh {

@@ -137,28 +137,12 @@ int deploy_argument(const char *word);
 int machine_argument(const char *word);
 
 /* --- session.c */
-/* Prints `message; hint` on stderr; returns the exit code. */
-int session_report(const struct failure *failure);
-/* Formats a failure and prints it as session_report does. `hint` may be NULL. */
-int session_refuse(enum failure_code code, const char *hint, const char *format, ...)
-	_printf_(3, 4);
-/* Like session_refuse, followed by one indented line for each of `details`, which may be NULL. */
-int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
-			   const char *format, ...) _printf_(4, 5);
-/* Calls older_text_units with the log directory of the open session. */
-char *session_next_step(const char *text);
-/* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its
- * exit code. */
-void session_end(struct ployzctl *ctl, int exit_code);
 /* Both functions print one line of JSON on stdout. session_json_value consumes the reference to
  * `json`. */
 void session_json_value(json_t *json);
 void session_json(const struct codec_schema *schema, const void *object);
 /* Like session_json, but adds the key `machine` to the object. */
 void session_json_from(const char *machine, const struct codec_schema *schema, const void *object);
-/* Returns the name of the invoking user, who becomes the first operator of a new cluster. The
- * caller owns the result. */
-char *session_operator(void);
 bool session_can_ask(void); /* whether there is a terminal for a question */
 /* Asks for confirmation at the terminal unless `yes` is set. Returns false and sets *ret_code if
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
@@ -180,6 +164,22 @@ int session_open(struct ployzctl *ctl);
 int session_find(struct ployzctl *ctl, struct failure *failure);
 int session_connect(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
+
+/* --- session-report.c */
+
+/* Prints `message; hint` on stderr; returns the exit code. */
+int session_report(const struct failure *failure);
+/* Formats a failure and prints it as session_report does. `hint` may be NULL. */
+int session_refuse(enum failure_code code, const char *hint, const char *format, ...)
+	_printf_(3, 4);
+/* Like session_refuse, followed by one indented line for each of `details`, which may be NULL. */
+int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
+			   const char *format, ...) _printf_(4, 5);
+/* Calls older_text_units with the log directory of the open session. */
+char *session_next_step(const char *text);
+/* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its
+ * exit code. */
+void session_end(struct ployzctl *ctl, int exit_code);
 
 /* --- sign-in.c */
 /* Opens a connection to the session's bus, which signs with the context's key. Returns 0, or a

@@ -12,112 +12,8 @@
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
-#define CLAUSES_FIRST 4
-#define CLAUSES_LAST 8 /* enough for the quote from a container, and the next steps */
 
 /* --- errors and output */
-
-char *session_next_step(const char *text)
-{
-	return older_text_units(next_logs(), text);
-}
-
-static void print_details(char *const *details)
-{
-	for (; details && *details; details++) {
-		_cleanup_free_ char *detail = session_next_step(*details);
-
-		terminal_line(stderr, "  %s", detail);
-	}
-}
-
-/* Of many clauses, such as one for each machine, the first and the last are shown, and every one
- * that has a command. */
-static void print_clauses(char *const *clauses)
-{
-	const size_t count = strv_count(clauses);
-	size_t omitted = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		if (i >= CLAUSES_FIRST && i + CLAUSES_LAST < count && !strchr(clauses[i], '`')) {
-			omitted++;
-			continue;
-		}
-		if (omitted == 1)
-			terminal_verbatim(stderr, "  %s", clauses[i - 1]);
-		else if (omitted)
-			terminal_line(stderr, "  (%zu more lines with `-o wide`)", omitted);
-		omitted = 0;
-		terminal_verbatim(stderr, "%s%s", i ? "  " : "", clauses[i]);
-	}
-}
-
-static void print_failure(const char *path, const char *message, const char *hint)
-{
-	_cleanup_free_ char *line = xasprintf("ployzctl: %s%s%s%s%s", path, *path ? ": " : "",
-					      message, *hint ? "; " : "", hint);
-	_cleanup_free_ char *text = terminal_text(line);
-	_cleanup_(strv_freep) char **clauses = NULL;
-	const size_t columns = fit_is_screen(stderr) ? fit_columns(stderr) : 0;
-
-	if (!columns || text_width(text) <= columns) {
-		terminal_verbatim(stderr, "%s", text);
-		return;
-	}
-	clauses = fit_clauses(text + strlen("ployzctl: "), columns - strlen("ployzctl: "));
-	terminal_print(stderr, "ployzctl: ");
-	print_clauses(clauses);
-}
-
-/* The hint is appended to the first line of the message. */
-int session_report(const struct failure *failure)
-{
-	const char *text = failure->message ? failure->message : "no reason given";
-	_cleanup_(strv_freep) char **lines = strv_split(text, failure->detailed ? "\n" : "");
-	_cleanup_free_ char *message = lines ? session_next_step(lines[0]) : NULL;
-	_cleanup_free_ char *hint = session_next_step(failure->hint ? failure->hint : "");
-	const char *path = failure->path ? failure->path : "";
-
-	/* In a file that has both outputs, the error must follow what was printed before it. */
-	fflush(stdout);
-	if (lines) {
-		print_failure(path, message, hint);
-		print_details(lines + 1);
-	}
-	return failure_exit((enum failure_code)failure->code);
-}
-
-int session_refuse(enum failure_code code, const char *hint, const char *format, ...)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	va_list args;
-
-	va_start(args, format);
-	failure_vset(&failure, code, hint, format, args);
-	va_end(args);
-	return session_report(&failure);
-}
-
-int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
-			   const char *format, ...)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	va_list args;
-	int exit_code;
-
-	va_start(args, format);
-	failure_vset(&failure, code, hint, format, args);
-	va_end(args);
-	exit_code = session_report(&failure);
-	print_details(details);
-	return exit_code;
-}
-
-void session_end(struct ployzctl *ctl, int exit_code)
-{
-	ctl->ended = true;
-	ctl->exit_code = exit_code;
-}
 
 void session_json_value(json_t *json)
 {
@@ -138,14 +34,6 @@ void session_json_from(const char *machine, const struct codec_schema *schema, c
 
 	json_object_set_new(json, "machine", json_string(machine));
 	session_json_value(json);
-}
-
-char *session_operator(void)
-{
-	const char *name = getenv("SUDO_USER");
-	const struct passwd *user = name && *name ? NULL : getpwuid(getuid());
-
-	return xstrdup(user ? user->pw_name : name && *name ? name : "unknown");
 }
 
 bool session_can_ask(void)

@@ -438,7 +438,7 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 static char *operator_name(const char *key)
 {
 	struct utsname system = { 0 };
-	_cleanup_free_ char *user = session_operator(), *text = NULL, *name = NULL;
+	_cleanup_free_ char *user = context_user_name(), *text = NULL, *name = NULL;
 
 	uname(&system);
 	text = xasprintf("%s-%.*s", user, (int)strcspn(system.nodename, "."), system.nodename);

@@ -6,6 +6,7 @@
 #include "ployzctl/dev/dev.h"
 
 #include "lib/model/cluster/clone.h"
+#include "ployzctl/core/context.h"
 
 #define CONFIGURATION "%s/etc/ployz.conf"
 #define VOLUME_SOCKET "%s/volume.sock"
@@ -172,7 +173,7 @@ static void add_prepare(struct dev *dev, const char *name, const char *daemon, c
 		strv_push(&child.argv, xstrdup("--init"));
 		strv_push(&child.argv, xstrdup(DEV_CLUSTER));
 		strv_push(&child.argv, xstrdup("--operator"));
-		strv_push(&child.argv, session_operator());
+		strv_push(&child.argv, context_user_name());
 	}
 	supervise_add(dev->supervise, &child);
 }

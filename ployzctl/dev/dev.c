@@ -10,8 +10,6 @@
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/dev/migration.h"
 
-#define NAME_WIDTH 8
-#define OWN_NAME "dev"
 #define ENGINE "engine" /* child name of an engine that `dev` starts */
 #define CONTEXT_BYTES 4096
 
@@ -90,41 +88,6 @@ static void stop(struct dev *dev, int exit_code);
 
 /* --- output */
 
-/* Chooses a colour for a name; the choice is the same in every run. */
-static int name_colour(const char *name)
-{
-	static const int colours[] = { 36, 32, 33, 34, 35, 96, 92, 93, 94, 95 };
-	unsigned sum = 0;
-
-	for (; *name; name++)
-		sum = sum * 31 + (unsigned char)*name;
-	return colours[sum % ARRAY_SIZE(colours)];
-}
-
-static void show(const struct dev *dev, const char *name, const char *line)
-{
-	_cleanup_free_ char *logs = xasprintf("%s%s/log", dev->dir, dev->lab ? "/m?" : "");
-	_cleanup_free_ char *text = older_text_units(logs, line);
-	_cleanup_free_ char *padded = xasprintf("%-*s", NAME_WIDTH, name);
-
-	if (dev->colour)
-		terminal_coloured(stdout, name_colour(name), padded, text);
-	else
-		terminal_line(stdout, "%s %s", padded, text);
-	fflush(stdout);
-}
-
-void dev_print(const struct dev *dev, const char *format, ...)
-{
-	_cleanup_free_ char *text = NULL;
-	va_list args;
-
-	va_start(args, format);
-	text = xvasprintf(format, args);
-	va_end(args);
-	show(dev, OWN_NAME, text);
-}
-
 static void on_line(const char *name, bool own, const char *text, void *userdata)
 {
 	const struct dev *dev = userdata;
@@ -132,7 +95,7 @@ static void on_line(const char *name, bool own, const char *text, void *userdata
 	if (own)
 		dev_print(dev, "%s %s", name, text);
 	else
-		show(dev, name, text);
+		dev_print_line(dev, name, text);
 }
 
 static void show_ready(const struct dev *dev)
@@ -247,7 +210,8 @@ static int write_context(struct dev *dev)
 	return file_write_atomic(path, text.text, text.size, 0600);
 }
 
-void dev_refresh_context(struct dev *dev)
+/* Writes the context of a running machine again. */
+static void refresh_context(struct dev *dev)
 {
 	const int r = dev->phase == DEV_RUNNING ? write_context(dev) : 0;
 
@@ -262,7 +226,7 @@ static void on_borrowing(void *userdata)
 	if (dev->phase == DEV_RUNNING && borrows_operator(dev))
 		timer_arm(dev->borrowing, DEV_BORROW_USEC);
 	else
-		dev_refresh_context(dev);
+		refresh_context(dev);
 }
 
 /* --- phases */
@@ -468,7 +432,7 @@ static int open_supervisor(struct dev *dev, struct failure *failure)
 	r = supervise_new(dev->loop, dev->run, log, &supervise_ops, dev, &dev->supervise);
 
 	if (r >= 0 && !dev->lab)
-		r = dev_servers_watch(dev);
+		r = dev_servers_watch(dev, refresh_context);
 	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL,
 				   "cannot set up the supervisor in %s: %s", dev->run, strerror(-r))
 		     : 0;

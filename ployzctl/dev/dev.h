@@ -85,7 +85,8 @@ struct dev {
 	struct lab *lab;	      /* NULL without --machines */
 	char **options;		      /* the command-line options, which the lab machines inherit */
 	sd_event_source *requests[3]; /* inotify sources of servers.c */
-	bool announced;		      /* the `ready` line has been printed */
+	void (*on_bus_config)(struct dev *dev); /* called after nats.conf has been replaced */
+	bool announced;				/* the `ready` line has been printed */
 	struct timer *slow;
 	bool borrows;		 /* the context has the first machine's operator */
 	struct timer *borrowing; /* checks whether this machine has got its own */
@@ -179,7 +180,7 @@ void dev_demo(struct dev *dev);
 
 /* Watches for meshd's requests to reload or restart a nats-server. Returns 0 or a negative
  * errno. */
-int dev_servers_watch(struct dev *dev);
+int dev_servers_watch(struct dev *dev, void (*on_bus_config)(struct dev *dev));
 
 /* --- podman.c */
 
@@ -201,12 +202,15 @@ void dev_engine_clean(struct dev *dev, void (*fn)(struct dev *dev));
 
 /* --- dev.c */
 
-/* Prints a line with the prefix "dev". */
-void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
 /* Reads the id of the machine in `dir`; the caller owns *ret. Returns 0 or a negative errno. */
 int dev_read_id(const char *dir, char **ret);
-/* Writes the context of a running machine again. */
-void dev_refresh_context(struct dev *dev);
+
+/* --- print.c */
+
+/* Prints a line after the name of the process that wrote it. */
+void dev_print_line(const struct dev *dev, const char *name, const char *line);
+/* Prints a line with the prefix "dev". */
+void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
 
 /* --- the verbs, each in the file of its family */
 

@@ -178,14 +178,6 @@ void lab_free(struct lab *lab)
 	free(lab);
 }
 
-struct lab_machine *lab_find(const struct lab *lab, const char *name)
-{
-	for (size_t i = 0; i < lab->n_machines; i++)
-		if (streq(lab->machines[i].name, name) || streq(lab->machines[i].name + 1, name))
-			return &lab->machines[i];
-	return NULL;
-}
-
 /* --- the lab's child processes */
 
 static void push(char ***argv, const char *option, char *value)

@@ -72,6 +72,8 @@ void lab_machine_start(struct lab_machine *machine);
  * switch. Returns 0 or a negative errno. */
 int lab_machine_pause(struct lab_machine *machine, bool paused);
 void lab_machine_clear(struct lab_machine *machine);
+/* Finds a machine by a name such as "m2" or "2", or returns NULL. */
+struct lab_machine *lab_find(const struct lab *lab, const char *name);
 
 /* --- lab.c */
 
@@ -91,8 +93,6 @@ int lab_write_context(const struct lab *lab);
 void lab_show_ready(const struct lab *lab);
 /* Resumes paused machines so that they can shut down. */
 void lab_stop(struct lab *lab);
-/* Finds a machine by a name such as "m2" or "2", or returns NULL. */
-struct lab_machine *lab_find(const struct lab *lab, const char *name);
 
 /* --- control.c */
 

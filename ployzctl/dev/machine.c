@@ -129,3 +129,11 @@ void lab_machine_clear(struct lab_machine *machine)
 	free(machine->dir);
 	free(machine->group_name);
 }
+
+struct lab_machine *lab_find(const struct lab *lab, const char *name)
+{
+	for (size_t i = 0; i < lab->n_machines; i++)
+		if (streq(lab->machines[i].name, name) || streq(lab->machines[i].name + 1, name))
+			return &lab->machines[i];
+	return NULL;
+}

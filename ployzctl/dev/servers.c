@@ -22,20 +22,21 @@ static int on_file(_unused_ sd_event_source *source, const struct inotify_event 
 
 	/* The password may be new. */
 	if (event->len && streq(event->name, "nats.conf"))
-		dev_refresh_context(dev);
+		dev->on_bus_config(dev);
 	for (size_t i = 0; event->len && dev->supervise && i < ARRAY_SIZE(requests); i++)
 		if (streq(event->name, requests[i].file))
 			supervise_signal(dev->supervise, requests[i].child, requests[i].signal);
 	return 0;
 }
 
-int dev_servers_watch(struct dev *dev)
+int dev_servers_watch(struct dev *dev, void (*on_bus_config)(struct dev *dev))
 {
 	_cleanup_free_ char *restart = xasprintf("%s/restart", dev->run);
 	_cleanup_free_ char *store = xasprintf("%s/store", dev->run);
 	const char *const directories[] = { dev->run, restart, store };
 	int r = directory_make(restart, 0755);
 
+	dev->on_bus_config = on_bus_config;
 	if (r >= 0)
 		r = directory_make(store, 0700);
 	/* Watch for IN_MOVED_TO, because the files are written under a temporary name and then

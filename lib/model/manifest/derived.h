@@ -26,6 +26,8 @@ extern const struct codec_custom derived_names_custom, derived_values_custom;
 		  .note = "SERVICE.KEY of the manifest's keys that the user has not written; " \
 			  "absent: unchanged services keep theirs")
 
+/* Returns the service (borrowed) with this name in an encoded manifest, or NULL. */
+json_t *derived_service_of(const json_t *encoded, const char *name);
 /* Removes the named keys from an encoded manifest. Returns their values, or NULL if it has none. */
 json_t *derived_split(char *const *names, json_t *encoded);
 /* Adds the values to an encoded manifest. */

@@ -17,21 +17,6 @@ const char *const slot_action_names[] = {
 	NULL,
 };
 
-static const struct codec_field host_port_fields[] = {
-	FIELD(struct host_port, port, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, .max = 65535),
-	FIELD(struct host_port, protocol, CODEC_ENUM, .names = protocol_names),
-	FIELD(struct host_port, owner, CODEC_STRING,
-	      .note = "namespace/service that uses the port; absent: a program outside Ployz"),
-	FIELD(struct host_port, address, CODEC_STRING,
-	      .note = "local address of the socket; absent if unknown"),
-	FIELD_END,
-};
-const struct codec_schema host_port_schema = {
-	.name = "host_port",
-	.size = sizeof(struct host_port),
-	.fields = host_port_fields,
-};
-
 static const char *const obstacle_scope_names[] = {
 	[OBSTACLE_ALL] = "all",
 	[OBSTACLE_SECRETS] = "secrets",
@@ -415,21 +400,6 @@ const struct codec_schema plan_request_schema = {
 	.size = sizeof(struct plan_request),
 	.fields = plan_request_fields,
 };
-
-struct host_port host_port_of(const struct service *service, const struct publish *publish)
-{
-	const struct port *port = service_port(service, publish->port);
-
-	return (struct host_port){ .port = publish->host_port,
-				   .protocol = port ? port->protocol : PROTOCOL_TCP,
-				   .address = publish->address };
-}
-
-bool host_ports_overlap(const struct host_port *a, const struct host_port *b)
-{
-	return a->port == b->port && a->protocol == b->protocol &&
-	       addresses_overlap(a->address, b->address);
-}
 
 char *plan_slot_registry(const struct plan_slot *slot, const struct service *service)
 {

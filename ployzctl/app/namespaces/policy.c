@@ -3,6 +3,7 @@
 
 #include "lib/model/manifest/policy.h"
 #include "ployzctl/app/namespaces/namespaces.h"
+#include "ployzctl/core/context.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define POLICY_USEC (25 * 1000000ull)
@@ -174,7 +175,7 @@ static int change(struct ployzctl *ctl, struct policy **policy, char *const *cha
 		return r;
 	request.policy = *policy;
 	free(request.policy->operator_);
-	request.policy->operator_ = session_operator(); /* for an older leased */
+	request.policy->operator_ = context_user_name(); /* for an older leased */
 	free(request.policy->why);
 	request.policy->why = xstrdup(ctl->options.why);
 	free(request.policy->at);

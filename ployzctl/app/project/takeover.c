@@ -3,6 +3,7 @@
 
 #include "lib/model/rules/hostname.h"
 #include "ployzctl/app/images/images.h"
+#include "ployzctl/client/compose/mounts.h"
 
 #define NEXT_DECLINE "to deploy without its data, add --no-take-over"
 
@@ -103,8 +104,8 @@ static const char *source_of(const struct project *project, const char *volume)
 
 		for (size_t j = 0; !source && j < service->n_mounts; j++)
 			if (streq(service->mounts[j].volume, volume))
-				source = originals_source(c, service->name,
-							  service->mounts[j].target);
+				source = binds_original_source(c, service->name,
+							       service->mounts[j].target);
 	}
 	for (size_t i = 0; !source && i < labelled->count; i++)
 		if (streq(compose_name(c, labelled->items[i].key), volume))
@@ -320,7 +321,7 @@ int takeover_prepare(struct project *project)
 
 		original->stage = stage_of(project->manifest, name, stages);
 		warn_of_mounts(project, original, service);
-		if (service && original == originals_find(c, name))
+		if (service && original == binds_find_original(c, name))
 			keep_image(project, service, original);
 	}
 	node_prune(c->builds);

@@ -4,6 +4,7 @@
 #include "lib/model/manifest/privileges.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/core/context.h"
 
 /* A URL in the place of the name is not printed. */
 int alert_argument(const char *name)
@@ -50,7 +51,7 @@ static int read_memory(struct ployzctl *ctl, const struct snapshot *snapshot,
 static int remove_secret(struct ployzctl *ctl, const char *alert)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *name = alert_secret(alert), *operator_ = session_operator();
+	_cleanup_free_ char *name = alert_secret(alert), *operator_ = context_user_name();
 	const struct secret_ref ref = { (char *)SYSTEM_NAMESPACE, name, operator_ };
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl secret rm %s/%s`", ref.ns, name);
 
@@ -173,7 +174,7 @@ int verb_alert_add(struct ployzctl *ctl, const struct command *command)
 	int code;
 
 	alert->name = xstrdup(command->words[0]);
-	alert->operator_ = session_operator();
+	alert->operator_ = context_user_name();
 	code = take_options(command->options, alert, urls) ?: read_alerts(ctl, &snapshot);
 	return code ?: add(ctl, alert, urls, find(snapshot, alert->name));
 }
@@ -310,7 +311,7 @@ int verb_alert_test(struct ployzctl *ctl, const struct command *command)
 int verb_alert_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *operator_ = session_operator();
+	_cleanup_free_ char *operator_ = context_user_name();
 	const struct alert request = { .name = command->words[0],
 				       .removed = true,
 				       .operator_ = operator_ };

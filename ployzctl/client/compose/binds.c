@@ -184,7 +184,7 @@ static const char *classify(const struct mounting *m, const char *path, const st
 		return AS_NOTHING;
 	}
 	if (directory && (writable || is_data || !survey.count) && !is_source(c, path) &&
-	    originals_source(c, mount->text, compose_text(mount, "target")))
+	    binds_original_source(c, mount->text, compose_text(mount, "target")))
 		return binds_declare(m, mount, label, compose_print(c, "./%s", shown));
 	if (!kept && is_data)
 		return refuse_content(c, mount, path, directory, &survey);
@@ -341,4 +341,26 @@ void binds_report(const struct mounting *m)
 {
 	warn_of_writable(m);
 	warn_of_folders(m);
+}
+
+const struct original *binds_find_original(const struct compose *c, const char *service)
+{
+	const struct takeover *project = c->get_takeover ? c->get_takeover(c->userdata) : NULL;
+	const struct original *found = NULL;
+
+	for (size_t i = 0; project && i < project->n_containers && !(found && found->running); i++)
+		if (streq(compose_name(c, project->containers[i].service), service))
+			found = &project->containers[i];
+	return found;
+}
+
+const char *binds_original_source(const struct compose *c, const char *service, const char *target)
+{
+	const struct original *original = binds_find_original(c, compose_name(c, service));
+
+	for (size_t i = 0; original && target && i < original->mounts.count; i++)
+		if (streq(compose_path(c, "/", original->mounts.items[i].key),
+			  compose_path(c, "/", target)))
+			return original->mounts.items[i].value;
+	return NULL;
 }

@@ -317,14 +317,6 @@ void files_embed(struct compose *c);
 /* Translates the mounts, secrets and configs of all services. */
 void mounts_translate(struct compose *c);
 
-/* --- originals.c: the containers of the project that the deploy takes over */
-
-/* Returns a container of a service of the manifest (borrowed), preferably one that runs; or NULL.
- */
-const struct original *originals_find(const struct compose *c, const char *service);
-/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
-const char *originals_source(const struct compose *c, const char *service, const char *target);
-
 /* --- globals.c */
 
 /* Sets the mode of the volumes that global services mount. The services must be complete. */

@@ -35,6 +35,11 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 		const char *path);
 /* Prints the warnings that concern several mounts. */
 void binds_report(const struct mounting *m);
+/* Returns a container of a service of the manifest (borrowed), preferably one that runs; or NULL.
+ */
+const struct original *binds_find_original(const struct compose *c, const char *service);
+/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
+const char *binds_original_source(const struct compose *c, const char *service, const char *target);
 
 /* --- originals.c */
 

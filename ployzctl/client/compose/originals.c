@@ -4,28 +4,6 @@
 
 #define ANONYMOUS_DIGITS 64
 
-const struct original *originals_find(const struct compose *c, const char *service)
-{
-	const struct takeover *project = c->get_takeover ? c->get_takeover(c->userdata) : NULL;
-	const struct original *found = NULL;
-
-	for (size_t i = 0; project && i < project->n_containers && !(found && found->running); i++)
-		if (streq(compose_name(c, project->containers[i].service), service))
-			found = &project->containers[i];
-	return found;
-}
-
-const char *originals_source(const struct compose *c, const char *service, const char *target)
-{
-	const struct original *original = originals_find(c, compose_name(c, service));
-
-	for (size_t i = 0; original && target && i < original->mounts.count; i++)
-		if (streq(compose_path(c, "/", original->mounts.items[i].key),
-			  compose_path(c, "/", target)))
-			return original->mounts.items[i].value;
-	return NULL;
-}
-
 static bool has_target(const struct compose_service *s, const char *target)
 {
 	const struct node *both[] = { node_get(s->to, "mounts"),
@@ -75,7 +53,7 @@ static const struct service *committed_with_anonymous(const struct compose_servi
 void originals_keep_anonymous(const struct mounting *m, const struct compose_service *s)
 {
 	struct compose *c = s->compose;
-	const struct original *original = originals_find(c, s->to->key);
+	const struct original *original = binds_find_original(c, s->to->key);
 	const struct service *committed = committed_with_anonymous(s);
 
 	for (size_t i = 0; original && i < original->mounts.count; i++)

@@ -16,21 +16,6 @@ static int64_t mesh_count(const struct observed *observed, const char *key)
 	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
 }
 
-struct quorum *status_quorum(const struct status *status)
-{
-	void *quorum = NULL;
-
-	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
-		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-		if (streq(status->observed[i].machine, status->ctl->local))
-			codec_decode_new(&quorum_schema,
-					 json_object_get(status->observed[i].answer, "quorum"),
-					 CODEC_LENIENT, &quorum, &failure);
-	}
-	return quorum;
-}
-
 /* Whether the mesh reaches so many machines that a majority of the store's machines must be up. A
  * recovery is then refused, and not needed. */
 static bool majority_is_up(const struct status *status, const struct quorum *quorum)
@@ -83,20 +68,6 @@ static bool is_unknown_machine(const struct status *status, const char *machine)
 		if (streq(snapshot->members[i]->id, machine))
 			return false;
 	return streq(status->ctl->options.machine, machine);
-}
-
-bool status_is_unreachable(const struct status *status, const char *machine)
-{
-	size_t asked = 0;
-
-	for (size_t i = 0; i < status->n_observed; i++) {
-		if (!streq(status->observed[i].machine, machine))
-			continue;
-		if (status->observed[i].answer)
-			return false;
-		asked++;
-	}
-	return asked > 1;
 }
 
 /* Whether this machine can reach neither the store nor any other machine. Either the network has

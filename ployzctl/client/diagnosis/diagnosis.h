@@ -132,10 +132,6 @@ void status_site_notes(const struct status *status, struct problem_list *notes);
  * behind. */
 int64_t status_skew_usec(const struct status *status, const struct observed *o);
 void status_firewall_problems(const struct status *status, struct problem_list *problems);
-/* Returns the quorum according to the local meshd, or NULL. The caller owns it. */
-struct quorum *status_quorum(const struct status *status);
-/* Whether none of the machine's daemons answers. */
-bool status_is_unreachable(const struct status *status, const char *machine);
 /* Adds the problems of machines and their daemons. */
 void status_daemon_problems(const struct status *status, struct problem_list *problems);
 /* Adds a note for what the daemons report as in need of a restart. */
@@ -221,6 +217,10 @@ bool status_reaches(const struct status *status, const char *from, const char *t
 /* Whether a link between two machines with a store is down. */
 bool status_stores_are_apart(const struct status *status);
 void status_link_problems(const struct status *status, struct problem_list *problems);
+/* Returns the quorum according to the local meshd, or NULL. The caller owns it. */
+struct quorum *status_quorum(const struct status *status);
+/* Whether none of the machine's daemons answers. */
+bool status_is_unreachable(const struct status *status, const char *machine);
 
 /* --- nats.c (pure) */
 

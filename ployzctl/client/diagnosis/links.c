@@ -403,3 +403,32 @@ void status_path_problems(const struct status *status, struct problem_list *prob
 			    "carry even its smallest MTU, 1280 bytes",
 			    names);
 }
+
+struct quorum *status_quorum(const struct status *status)
+{
+	void *quorum = NULL;
+
+	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (streq(status->observed[i].machine, status->ctl->local))
+			codec_decode_new(&quorum_schema,
+					 json_object_get(status->observed[i].answer, "quorum"),
+					 CODEC_LENIENT, &quorum, &failure);
+	}
+	return quorum;
+}
+
+bool status_is_unreachable(const struct status *status, const char *machine)
+{
+	size_t asked = 0;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		if (!streq(status->observed[i].machine, machine))
+			continue;
+		if (status->observed[i].answer)
+			return false;
+		asked++;
+	}
+	return asked > 1;
+}

@@ -2,6 +2,7 @@
  * later. */
 #include "lib/model/manifest/privileges.h"
 #include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/core/context.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
@@ -113,7 +114,7 @@ static int share_version(struct ployzctl *ctl, const struct secret *secret, int6
 	*set = (struct secret_set){ .ns = xstrdup(secret->ns),
 				    .name = xstrdup(secret->name),
 				    .version = number,
-				    .operator_ = session_operator() };
+				    .operator_ = context_user_name() };
 	set->recipients = recipients_missing(snapshot, version, &set->n_recipients);
 	if (!set->n_recipients)
 		return 0;

@@ -1,6 +1,7 @@
 /* Copies the secrets of a namespace to its branch, and removes those of a branch. A sealed value is
  * bound to its namespace, so agentd seals each again. */
 #include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/core/context.h"
 
 struct secret_copies {
 	struct ployzctl *ctl;
@@ -56,7 +57,7 @@ static int add_request(struct secret_copies *copies, const struct secret *secret
 		return leave_out(secret, about->ns, used);
 	set->content = SECRET_OTHER;
 	disclosure_inherit(copies->ctl, version, &set->known_to);
-	set->operator_ = session_operator();
+	set->operator_ = context_user_name();
 	set->origin = SECRET_COPIED;
 	codec_copy_into(&secret_set_schema, array_add(copies->requests, copies->n_requests), set);
 	return 0;

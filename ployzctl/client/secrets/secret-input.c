@@ -6,6 +6,7 @@
 #include "lib/model/namespace/branch-env.h"
 #include "ployzctl/client/compose/compose.h"
 #include "ployzctl/client/secrets/reader.h"
+#include "ployzctl/core/context.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
@@ -39,7 +40,7 @@ static int send_version(const struct secret_input *set, const struct secret *bef
 					.sealed = secret_seal(&about, set->value, set->size, &key),
 					.keep = running,
 					.known_to = strv_copy(set->known_to),
-					.operator_ = session_operator() };
+					.operator_ = context_user_name() };
 	request->recipients = recipients_missing(snapshot, NULL, &request->n_recipients);
 	request->n_recipients = recipients_seal(request->recipients, request->n_recipients, &key);
 	if (!request->n_recipients)

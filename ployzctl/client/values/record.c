@@ -2,6 +2,7 @@
  * values, so they are sealed. No manifest refers to that secret, and a new version replaces no
  * container; a hash of the values shows which manifest a version describes. */
 #include "ployzctl/client/values/values.h"
+#include "ployzctl/core/context.h"
 
 static char *hash_of(const struct values *values)
 {
@@ -55,7 +56,7 @@ static int store(struct secret_reader *reader, const char *text)
 		return failure_set(failure, FAILURE_TOO_LARGE, NULL, "there are too many places");
 	if (await_keyring(reader->ctl, KEYRING_MACHINES, &keyring, failure) < 0)
 		return -EREMOTEIO;
-	set = versions_seal(
+	set = record_seal_version(
 		&(struct secret_about){ reader->ns, SECRET_USES, secret ? secret->last + 1 : 1 },
 		text, strlen(text), &keyring);
 	set->origin = SECRET_COPIED; /* a branch that is made again need not ask for it */
@@ -81,4 +82,20 @@ void record_store(const struct values *values)
 			      "warning: cannot record where namespace %s uses its variables: %s; a "
 			      "branch may be unable to replace them until the next deploy",
 			      reader.ns, reader.failure.message ?: "interrupted");
+}
+
+struct secret_set *record_seal_version(const struct secret_about *about, const char *text,
+				       size_t size, const struct keyring *keyring)
+{
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	struct secret_set *set = xmalloc(sizeof(*set));
+
+	*set = (struct secret_set){ .ns = xstrdup(about->ns),
+				    .name = xstrdup(about->name),
+				    .version = about->version,
+				    .sealed = secret_seal(about, text, size, &key),
+				    .operator_ = context_user_name() };
+	set->recipients = keyring_missing(keyring, NULL, &set->n_recipients);
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+	return set;
 }

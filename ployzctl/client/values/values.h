@@ -67,6 +67,9 @@ void record_read(struct values *values);
 void record_prepare(const struct values *values);
 /* Stores `uses` for a committed manifest. A failure is only a warning. */
 void record_store(const struct values *values);
+/* The caller owns the result. */
+struct secret_set *record_seal_version(const struct secret_about *about, const char *text,
+				       size_t size, const struct keyring *keyring);
 
 /* --- versions.c */
 
@@ -78,9 +81,6 @@ enum versions_flag {
  * versions, which versions_store() writes. */
 int versions_choose(struct values *values, struct secret_reader *target, unsigned flags);
 int versions_store(const struct values *values);
-/* The caller owns the result. */
-struct secret_set *versions_seal(const struct secret_about *about, const char *text, size_t size,
-				 const struct keyring *keyring);
 /* Returns the digest that operators see: `digest`, extended to the values that the deploy will
  * store. The caller frees it. */
 char *versions_bind(const struct values *values, const char *digest);

@@ -2,6 +2,7 @@
  * unchanged project replaces nothing. An operator may be unable to decrypt, so agentd compares. */
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/values/values.h"
+#include "ployzctl/core/context.h"
 
 #include <sodium.h>
 
@@ -35,22 +36,6 @@ static void pin(const struct manifest *manifest, const char *name, int64_t versi
 		     (at = service_any_secret(&manifest->services[i], at));)
 			if (streq(at->secret, name))
 				at->version = version;
-}
-
-struct secret_set *versions_seal(const struct secret_about *about, const char *text, size_t size,
-				 const struct keyring *keyring)
-{
-	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
-	struct secret_set *set = xmalloc(sizeof(*set));
-
-	*set = (struct secret_set){ .ns = xstrdup(about->ns),
-				    .name = xstrdup(about->name),
-				    .version = about->version,
-				    .sealed = secret_seal(about, text, size, &key),
-				    .operator_ = session_operator() };
-	set->recipients = keyring_missing(keyring, NULL, &set->n_recipients);
-	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
-	return set;
 }
 
 struct choosing {
@@ -96,7 +81,7 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 	pin(values->manifest, name, running);
 	if (has_fields(c, name, running, value->fields))
 		return 0;
-	set = versions_seal(&about, value->text, value->size, c->keyring);
+	set = record_seal_version(&about, value->text, value->size, c->keyring);
 	for (size_t i = known[0] == known[1]; secret && i < ARRAY_SIZE(known); i++) {
 		const int r = known[i] ? has_value(c->target->ctl, secret_version(secret, known[i]),
 						   set, failure)

@@ -8,6 +8,7 @@
 #include "ployzctl/client/compose/compose.h"
 #include "ployzctl/client/secrets/reader.h"
 #include "ployzctl/cluster/access/access.h"
+#include "ployzctl/core/context.h"
 
 /* --- set */
 
@@ -297,7 +298,7 @@ int verb_secret_seal(struct ployzctl *ctl, const struct command *command)
 
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 {
-	_cleanup_free_ char *operator_ = session_operator();
+	_cleanup_free_ char *operator_ = context_user_name();
 	const struct secret_ref ref = { (char *)ns, (char *)name, operator_ };
 	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
 	const int code =

@@ -100,16 +100,3 @@ void connections_accept_keys(struct remote *remote)
 		free(settings.socket);
 	}
 }
-
-void connections_close(struct remote *remote)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	for (size_t i = 0; i < remote->n_hosts; i++)
-		process_free(steal(remote->hosts[i].master));
-	if (remote->sockets && remove_tree(remote->sockets, NULL, &failure) < 0)
-		terminal_line(stderr, "warning: cannot remove %s: %s", remote->sockets,
-			      failure.message);
-	free(steal(remote->sockets));
-	free(steal(remote->sharing));
-}

@@ -3,6 +3,7 @@
 
 #include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/machines/machines.h"
+#include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/core/context.h"
 
 #define ARCHIVE_MAX_BYTES (256u << 20)
@@ -366,7 +367,7 @@ int remote_report(const struct remote *remote)
 
 void remote_clear(struct remote *remote)
 {
-	connections_close(remote);
+	remote_close_connections(remote);
 	dist_clear(&remote->dist);
 	for (size_t i = 0; i < remote->n_hosts; i++) {
 		struct host *host = &remote->hosts[i];
@@ -381,4 +382,17 @@ void remote_clear(struct remote *remote)
 	free(remote->hosts);
 	process_free(remote->archive);
 	quorum_plan_free(remote->plan);
+}
+
+void remote_close_connections(struct remote *remote)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		process_free(steal(remote->hosts[i].master));
+	if (remote->sockets && remove_tree(remote->sockets, NULL, &failure) < 0)
+		terminal_line(stderr, "warning: cannot remove %s: %s", remote->sockets,
+			      failure.message);
+	free(steal(remote->sockets));
+	free(steal(remote->sharing));
 }

@@ -139,7 +139,6 @@ void dist_clear(struct dist *dist);
 int connections_open(struct remote *remote);
 /* Without shared connections, lets the actions accept unknown host keys as those do. */
 void connections_accept_keys(struct remote *remote);
-void connections_close(struct remote *remote);
 
 /* --- add.c */
 /* Starts the installation, unless the host has Ployz. */
@@ -181,6 +180,7 @@ void remote_probe(struct remote *remote);
 int remote_report(const struct remote *remote);
 /* Frees everything but the options. */
 void remote_clear(struct remote *remote);
+void remote_close_connections(struct remote *remote);
 
 /* --- store-series.c */
 

@@ -1,6 +1,7 @@
 /* Describes and executes the steps of init, join and uninit. */
 #include "lib/model/cluster/nats-version.h"
 #include "ployzctl/cluster/setup/setup.h"
+#include "ployzctl/core/context.h"
 
 /* Runs meshd with the given arguments; meshd prints its own errors. */
 static int run_meshd(struct setup *setup, const char *const *arguments, struct failure *failure)
@@ -33,7 +34,7 @@ static int run_meshd(struct setup *setup, const char *const *arguments, struct f
 /* Passes --no-device, because the mesh device is created later, when the units start. */
 static int create(struct setup *setup, const struct step *step, struct failure *failure)
 {
-	_cleanup_free_ char *operator_ = session_operator();
+	_cleanup_free_ char *operator_ = context_user_name();
 
 	return run_meshd(setup,
 			 ARGV("--prepare", "--no-device", "--init", step->object, "--operator",

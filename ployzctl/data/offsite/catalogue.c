@@ -4,20 +4,6 @@
 
 #define SHORT_ID "%.8s"
 
-static const struct codec_field part_fields[] = {
-	FIELD(struct part, name, CODEC_STRING),
-	FIELD(struct part, snapshot, CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct part, file, CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct part, bytes, CODEC_INT),
-	FIELD_KEY(struct part, digest, "xxh128", CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct part, arch, CODEC_STRING),
-	FIELD(struct part, marked, CODEC_BOOL, .flags = CODEC_OMIT),
-	FIELD(struct part, rewound, CODEC_BOOL, .flags = CODEC_OMIT),
-	FIELD(struct part, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT),
-	FIELD_END,
-};
-const struct codec_schema part_schema = SCHEMA(part);
-
 static const struct codec_field saved_namespace_fields[] = {
 	FIELD(struct saved_namespace, head, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &head_schema),

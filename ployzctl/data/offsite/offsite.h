@@ -173,18 +173,6 @@ char **retention_decide(struct backup_list *list, const struct keep *keep, size_
 
 /* --- catalogue.c */
 
-/* One file in a snapshot of its own. */
-struct part {
-	char *name; /* of the volume, or the id of the image */
-	char *snapshot;
-	char *file;
-	int64_t bytes;
-	char *digest;  /* see struct pump_sum */
-	int64_t epoch; /* of a volume's snapshot; 0: not recorded */
-	char *arch;    /* of an image; NULL: not recorded */
-	bool marked;   /* it has left a mark on its volume */
-	bool rewound;  /* its volume was older than a standby or an earlier backup */
-};
 struct saved_namespace {
 	struct head *head;
 	struct release *release; /* NULL: it had no services */
@@ -206,7 +194,6 @@ struct catalogue {
 	char **failed, **skipped;
 	struct record_list records; /* the last entries of the log, other than the heads */
 };
-DEFINE_MODEL(part);
 DEFINE_MODEL(saved_namespace);
 DEFINE_MODEL(catalogue);
 /* Both return tags that the caller owns: those of each part, and those of the catalogue itself. */

@@ -202,6 +202,19 @@ int task_run(const struct repository *repository, const struct task_order *order
 /* Both interrupt a task that still runs. */
 void task_stop(struct remote_task *task);
 void task_clear(struct remote_task *task);
+/* One file in a snapshot of its own. */
+struct part {
+	char *name; /* of the volume, or the id of the image */
+	char *snapshot;
+	char *file;
+	int64_t bytes;
+	char *digest;  /* see struct pump_sum */
+	int64_t epoch; /* of a volume's snapshot; 0: not recorded */
+	char *arch;    /* of an image; NULL: not recorded */
+	bool marked;   /* it has left a mark on its volume */
+	bool rewound;  /* its volume was older than a standby or an earlier backup */
+};
+DEFINE_MODEL(part);
 
 /* --- worker.c */
 

@@ -2,25 +2,12 @@
 #include "ployzctl/core/quotes.h"
 #include "ployzctl/report/ui/ui.h"
 
-#define BEAT_USEC 1000000ULL	/* lets both ends notice that the other has gone */
-#define SETTLE_USEC 300000ULL	/* a deploy appends several entries in a row */
-#define RETRY_USEC 5000000ULL	/* after a topic has failed */
-#define BACKLOG_MAX (64U << 20) /* a page that reads too slowly must connect again */
+#define BEAT_USEC 1000000ULL  /* lets both ends notice that the other has gone */
+#define RETRY_USEC 5000000ULL /* after a topic has failed */
 #define WATCHES_MAX 8
 #define NEVER UINT64_MAX
 
 /* --- events */
-
-void page_send(struct page *page, json_t *event)
-{
-	_cleanup_free_ char *text = quotes_json_text(event);
-
-	json_decref(event);
-	if (web_backlog(page->request) > BACKLOG_MAX)
-		web_abort(page->request);
-	web_write(page->request, text);
-	web_write(page->request, "\n");
-}
 
 static void on_beat(void *userdata)
 {
@@ -28,16 +15,6 @@ static void on_beat(void *userdata)
 
 	page_send(page, json_pack("{s:s}", "type", "beat"));
 	timer_arm(page->beat, BEAT_USEC);
-}
-
-void page_changed(struct page *page)
-{
-	for (size_t i = 0; i < page->n_watches; i++) {
-		struct watch *watch = &page->watches[i];
-
-		if (watch->topic && watch->topic->follows_log)
-			watch->due_usec = MIN2(watch->due_usec, boot_now_usec() + SETTLE_USEC);
-	}
 }
 
 /* meshd notices a dead machine sooner than a request to it times out. */

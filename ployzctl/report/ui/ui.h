@@ -91,12 +91,15 @@ void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
 struct page *pages_find(const struct pages *pages, const char *id);
 /* Replaces what the page watches. Returns false, and changes nothing, if a key is not valid. */
 bool page_watch(struct page *page, char *const *keys);
+/* A web_work_fn for a struct pages: gathers the topic that has been due for the longest time. */
+int pages_gather(void *userdata, uint64_t *ret_usec);
+
+/* --- page-events.c */
+
 /* Consumes the reference to `event`. */
 void page_send(struct page *page, json_t *event);
 /* Makes the topics that follow the log due. */
 void page_changed(struct page *page);
-/* A web_work_fn for a struct pages: gathers the topic that has been due for the longest time. */
-int pages_gather(void *userdata, uint64_t *ret_usec);
 
 /* --- ui.c */
 

@@ -8,7 +8,7 @@
  *
  * covers: placerd/planner/plan.c placerd/planner/host.c placerd/planner/filter.c
  * placerd/planner/choose.c placerd/planner/keep.c placerd/planner/slots.c placerd/planner/volume.c
- * placerd/planner/routes.c placerd/planner/address.c placerd/planner/diff.c
+ * placerd/planner/routes.c placerd/planner/slots-row.c placerd/planner/diff.c
  * placerd/planner/planning.c lib/model/rules/route-owner.c
  *
  * options: -max_len=1600 */

@@ -1,0 +1,16 @@
+/* Decides with which machines the tracker can exchange notes. */
+#include "meshd/meshd.h"
+#include "meshd/tracker/tracker.h"
+#include "meshd/tracker/uplink.h"
+
+#include "lib/store/lease.h"
+#include "meshd/leaves/leaves.h"
+
+bool tracker_reaches(const struct tracker *tracker, const char *machine)
+{
+	const struct mesh *mesh = tracker->meshd->mesh;
+	const struct contact *contact = mesh ? map_get(&mesh->contacts, machine) : NULL;
+
+	return streq(machine, tracker->meshd->machine) ||
+	       (contact && (contact->reach.reachable || !contact->reach.known));
+}

@@ -1,0 +1,36 @@
+/* Writes the volume of a job to its disk, and computes its digest. */
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/vfs.h>
+
+#include "lib/daemon/disk.h"
+#include "ployz-volume/blocks.h"
+
+int work_sync_volume(struct failure *failure)
+{
+	_cleanup_close_ int fd = open(SANDBOX_VOLUME, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0 || syncfs(fd) < 0)
+		return fail_errno(failure, errno, "write the volume to its disk");
+	return 0;
+}
+
+int work_digest(const struct work *work, struct sums *sums, struct failure *failure)
+{
+	_cleanup_(survey_clear) struct survey survey = { 0 };
+	struct report *report = work->report;
+	int r = (work->job->frozen ? 0 : work_sync_volume(failure))
+			?: survey_tree(SANDBOX_VOLUME, sums, &survey, failure);
+
+	if (r < 0)
+		return r;
+	report->total_bytes = survey.size_bytes;
+	report->files = survey.files;
+	memcpy(report->digest, survey.digest, sizeof(survey.digest));
+	memcpy(report->contents, survey.contents, sizeof(survey.contents));
+	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");
+	return survey_refuse(&survey, failure);
+}
