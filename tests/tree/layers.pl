@@ -10,6 +10,7 @@
 # - A file uses no symbol and no header of a group that is independent of its own, and defines no forbidden symbol.
 # - A file that is marked pure, in its first comment, in that of its own header or in its section mark, refers to no
 #   symbol of the bus, the engine, a timer or the log.
+# - Files do not refer to each other in a cycle, unless the table lists exactly that set of files.
 # - Headers, folders and the list of exceptions keep the limits below.
 use strict;
 use warnings;
@@ -21,7 +22,7 @@ my $FOLDER_FILES_MAX = 40;
 my $EXCEPTIONS_MAX = 10;
 
 my ($table, $build) = @ARGV;
-my (%rank, @groups, @forbidden, @one_header, @impure, %exception, @findings);
+my (%rank, @groups, @forbidden, @one_header, @impure, %exception, %listed_cycle, @findings);
 
 sub slurp {
 	my ($name) = @_;
@@ -49,6 +50,9 @@ sub read_table {
 			push @groups, @words;
 		} elsif ($kind eq 'forbid' && @words == 2) {
 			push @forbidden, [$words[0], pattern_of($words[1])];
+		} elsif ($kind eq 'cycle') {
+			my $folder = shift @words;
+			$listed_cycle{ join ' ', sort map {"$folder$_"} @words } = 1;
 		} elsif ($kind eq 'one-header') {
 			push @one_header, @words;
 		} elsif ($kind eq 'impure') {
@@ -180,6 +184,31 @@ sub check_definitions {
 	}
 }
 
+# Returns the set of the files that a file uses, directly or through others.
+sub reachable {
+	my ($uses, @pending) = @_;
+	my %seen;
+	push @pending, grep { !$seen{$_}++ } keys %{ $uses->{ pop @pending } // {} } while @pending;
+	return \%seen;
+}
+
+# Considers only the references within a layer, because a cycle through several layers has a reference to a higher one.
+sub check_cycles {
+	my ($definer, $needs) = @_;
+	my (%uses, %found);
+
+	for my $file (keys %$needs) {
+		my @targets = map { $definer->{ top_of($file) . " $_" } // () } @{ $needs->{$file} };
+		$uses{$file}{$_} = 1 for grep { layer_of($_) eq layer_of($file) } @targets;
+	}
+	my %reach = map { $_ => reachable(\%uses, $_) } keys %uses;
+	for my $file (grep { $reach{$_}{$_} } keys %uses) {
+		$found{ join ' ', sort grep { $reach{$_}{$file} } keys %{ $reach{$file} } } = 1;
+	}
+	push @findings, map {"$_: these files form a cycle"} grep { !$listed_cycle{$_} } keys %found;
+	push @findings, map {"$_: the listed cycle does not exist"} grep { !$found{$_} } keys %listed_cycle;
+}
+
 read_table();
 my (%tops, %files_of);
 $tops{ top_of($_) } = 1 for keys %rank;
@@ -192,6 +221,7 @@ find({ no_chdir => 1, wanted => sub {
 my @symbols = read_symbols(grep { /\.c$/ } map {@$_} values %files_of);
 check_folder($_, \@symbols, @{ $files_of{$_} }) for keys %files_of;
 check_definitions($symbols[0]);
+check_cycles(@symbols);
 push @findings, map { s/ (.*)/: the exception for $1 is not needed/r } grep { !$exception{$_} } keys %exception;
 print "$_\n" for sort @findings;
 exit(@findings ? 1 : 0);

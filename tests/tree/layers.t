@@ -59,6 +59,14 @@ except ployzctl/core/usage.c n_verbs the size of that table
 except ployzctl/core/arguments.c verbs_nearest a misspelt verb is looked up in that table, with an array of its size
 END
 
+# `cycle DIR/ FILE…`: files that use each other. HACKING.md gives the reasons.
+cat >>"$work/table" <<'END'
+cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
+cycle lib/bus/ bus.c bus-ask.c bus-request.c bus-seal.c bus-serve.c bus-sign.c bus-wait.c
+cycle meshd/tracker/ batch.c tracker.c
+cycle placerd/planner/ filter.c image.c newest.c
+END
+
 layers=$PWD/tests/tree/layers.pl
 run perl "$layers" "$work/table" "$BUILD"
 is "$code $out$err" '0 ' 'the tree keeps its layers'
@@ -213,6 +221,13 @@ finds '^1 d/low/b.c: defines verb_count, which does not belong in d/low/$' 'a sy
 sample table 'layers d/high/schemas/ d/high/rules/\none-header d/high/' d/high/rules/a.c 'void rule(void) {}' \
 	d/high/schemas/a.c 'void rule(void); void schema(void) { rule(); }'
 finds '^1 d/high/schemas/a.c: rule is in the higher layer d/high/rules/$' 'folders that share a header are layers too'
+ping='void pong(void); void ping(void) { pong(); }' pong='void ping(void); void pong(void) { ping(); }'
+sample d/low/a.c "$ping" d/low/b.c "$pong"
+finds '^1 d/low/a.c d/low/b.c: these files form a cycle$' 'a cycle within a folder'
+echo 'cycle d/low/ a.c b.c' >>"$work/tree/table"
+finds '^0 $' 'a listed cycle passes'
+sample table 'cycle d/low/ a.c b.c'
+finds '^1 d/low/a.c d/low/b.c: the listed cycle does not exist$' 'a listed cycle that is gone'
 sample d/low/low.h "$(seq 450)"
 finds '^1 d/low/low.h: has 451 lines; ' 'a long header'
 sample
