@@ -3,6 +3,7 @@
  * command that may lack arguments. The answer is the parser's output, and a line `accepted` or
  * `refused`. */
 #include "lib/model/manifest/policy.h"
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/automation/schedules/schedules.h"
 #include "ployzctl/data/offsite/offsite.h"
 #include "ployzctl/dev/dev.h"

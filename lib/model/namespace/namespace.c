@@ -2,7 +2,7 @@
 #include "lib/model/namespace/namespace.h"
 
 #include "lib/base/str.h"
-#include "lib/model/gateway/route.h"
+#include "lib/model/manifest/route-key.h"
 #include "lib/model/namespace/deploy.h"
 
 static const struct codec_field slot_fields[] = {

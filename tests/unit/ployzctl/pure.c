@@ -1,5 +1,6 @@
 /* Tests the pure decisions and texts of ployzctl. */
 #include "lib/model/manifest/policy.h"
+#include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/cluster/store/store.h"
