@@ -30,9 +30,9 @@ cat >"$work/foreign" <<'END'
 agentd/engine/engine.h: "is already in use"
 agentd/engine/expand.c: "exec: "
 agentd/engine/expand.c: "executable"
-lib/store/stream-health.c: "disk quota exceeded"
+lib/store/stream.c: "disk quota exceeded"
 lib/store/stream-health.c: "failed to be ready for connections"
-lib/store/stream-health.c: "no space left on device"
+lib/store/stream.c: "no space left on device"
 meshd/store/snapshot.c: "archive/tar"
 ployzctl/client/workload/workload-state.c: "timed out"
 END
