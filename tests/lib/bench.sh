@@ -140,3 +140,6 @@ bench_end() {
 	[ -z "${bench_missed-}" ]
 	exit
 }
+
+# Benchmarks time their waits.
+within_slow_pause=0.1

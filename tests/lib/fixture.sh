@@ -100,18 +100,30 @@ centiseconds() {
 # within SECONDS COMMAND…: retries the command until it succeeds. It fails only after an attempt that began at the
 # deadline or later, and then prints that attempt's output to standard error. The command runs in this shell, and may
 # itself call `within`. A wait for something that must happen allows 30 s or more, unless the time is what is tested.
+#
+# After two seconds of such a wait, an attempt that takes 50 ms or more is repeated less often, because the awaited programs
+# need the processors. A benchmark that times a wait sets $within_slow_pause to 0.1.
 within() {
-	local within_s="$1" within_end within_now within_out
+	local within_s="$1" within_began within_now within_out within_up
 	shift
-	within_end=$(($(centiseconds) + within_s * 100))
+	read -r within_up _ </proc/uptime
+	within_began=${within_up%.*}${within_up#*.} within_now=${within_up%.*}${within_up#*.}
 	within_out=$(mktemp "$work/within.XXXXXX" 2>/dev/null) || within_out=/dev/null
-	while within_now=$(centiseconds) && ! "$@" >"$within_out" 2>&1; do
-		if [ "$within_now" -ge "$within_end" ]; then
+	while ! "$@" >"$within_out" 2>&1; do
+		if [ "$within_now" -ge $((within_began + within_s * 100)) ]; then
 			{ echo "not within $within_s s: $*" && tail -n 20 "$within_out"; } | sed 's/^/#   /' >&2
 			[ "$within_out" = /dev/null ] || rm -f "$within_out"
 			return 1
 		fi
-		sleep 0.1
+		read -r within_up _ </proc/uptime
+		if [ "$within_s" -ge 30 ] && [ "$within_now" -ge $((within_began + 200)) ] &&
+			[ "${within_up%.*}${within_up#*.}" -ge $((within_now + 5)) ]; then
+			sleep "${within_slow_pause-0.5}"
+		else
+			sleep 0.1
+		fi
+		read -r within_up _ </proc/uptime
+		within_now=${within_up%.*}${within_up#*.}
 	done
 	[ "$within_out" = /dev/null ] || rm -f "$within_out"
 	return 0
@@ -125,7 +137,12 @@ happens() {
 # Raises the priority of this test and of the processes that it starts from now on. A test that checks a rate or a
 # response time calls it first, so that the tests beside it do not delay its programs. Only root can do this.
 need_priority() {
-	[ "$(id -u)" -ne 0 ] || renice -n -15 -p $$ >/dev/null
+	[ "$(id -u)" -eq 0 ] || return 0
+	renice -n -15 -p $$ >/dev/null
+	# The session is raised too, because the kernel may share the processors among sessions first.
+	[ -e /proc/self/autogroup ] || return 0
+	at_end "echo $(sed 's/.* //' /proc/self/autogroup) >/proc/self/autogroup"
+	echo -15 >/proc/self/autogroup
 }
 
 # A process exists while any of its threads is not a zombie. The main thread may be a zombie while others still hold its

@@ -114,6 +114,7 @@ sub faults {
 # --- the bus
 
 my $bus = $port && (IO::Socket::INET->new("127.0.0.1:$port") or die "cannot connect to the bus: $!\n");
+$bus->setsockopt(Socket::IPPROTO_TCP, Socket::TCP_NODELAY, 1) if $bus;
 my ($received, $replies, $sid) = ('', 0, 0);
 
 sub publish {
@@ -290,6 +291,7 @@ sub run {
 	$select->add($exited);
 	until (waitpid $pid, WNOHANG) {
 		for my $ready ($select->can_read(0.02)) {
+			Time::HiRes::sleep(0.002) if $ready == $exited;
 			serve_engine() if $ready == $engine;
 			read_bus() if $bus && $ready == $bus;
 		}
