@@ -18,7 +18,7 @@ setup-check: setup-gate
 check: check-gate
 
 check-all check-soak: check-%: setup-gate
-	@$(RUN_TESTS) --prepare --remember $*
+	@$(RUN_TESTS) --remember $*
 
 check-files: setup-gate
 	@$(RUN_TESTS) --prepare $(FILES)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 900 s; needs: compose blog-image
+# test: long, 900 s; needs: compose blog-image; alone: it limits the time for which requests are held
 # `make check-blog`: runs examples/blog on three machines with real container engines.
 #
 # The files in tests/cluster/blog/steps are sourced in the order of their names, and use the functions of tests/cluster/blog/blog.sh.
