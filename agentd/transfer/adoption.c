@@ -86,11 +86,35 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	creation_start(transfer, volumes, error, on_created);
 }
 
+/* A container of Ployz gets another next step, because agentd would start it again after a stop. */
+static void fail_written(struct transfer *transfer, const json_t *container)
+{
+	const json_t *labels = json_object_get(container, "Labels");
+	const char *ns = json_string_value(json_object_get(labels, "ployz.namespace"));
+	const char *service = json_string_value(json_object_get(labels, "ployz.service"));
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
+	_cleanup_free_ char *hint = NULL;
+
+	if (ns && service) {
+		hint = xasprintf("run `ployzctl scale %s/%s=0`, and " NEXT_REPEAT, ns, service);
+		transfer_fail(transfer, hint, "the running service %s/%s mounts %s", ns, service,
+			      transfer->order->source);
+		return;
+	}
+	container_read(container, "", &seen);
+	transfer_fail_mounted(transfer, seen.name ?: "", transfer->order->source);
+}
+
 static void on_listed_for_path(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	const json_t *writer = inventory_writer(transfer->inventory, transfer->order->source);
 
 	transfer->inventory = NULL;
+	if (writer) {
+		fail_written(transfer, writer);
+		return;
+	}
 	transfer->source = xstrdup(transfer->order->source);
 	creation_start(transfer, volumes, error, on_created);
 }

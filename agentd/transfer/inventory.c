@@ -2,11 +2,14 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/rules/mounts.h"
+
 struct inventory {
 	struct engine *engine;
 	const char *pool; /* may be NULL */
 	struct engine_request *request;
-	struct map volumes; /* name → struct engine_volume */
+	struct map volumes;	  /* name → struct engine_volume */
+	const json_t *containers; /* borrowed while `fn` runs */
 	inventory_fn fn;
 	void *userdata;
 };
@@ -22,6 +25,7 @@ static void engine_volume_free(void *p)
 
 	free(volume->path);
 	free(volume->error);
+	free(volume->device);
 	strv_free(volume->users);
 	free(volume->running);
 	strv_free(volume->writers);
@@ -51,6 +55,7 @@ static void add_volume(struct map *volumes, const char *pool, const json_t *json
 	if (!name || map_get(volumes, name))
 		return;
 	volume = xcalloc(1, sizeof(*volume));
+	volume->device = xstrdup(device);
 	volume->in_pool = device && streq(device, subvolume);
 	if (driver && !streq(driver, "local"))
 		volume->error = xasprintf(
@@ -67,6 +72,12 @@ static void add_volume(struct map *volumes, const char *pool, const json_t *json
 	else
 		volume->path = xstrdup(path);
 	map_put(volumes, name, volume);
+}
+
+static bool is_running(const char *state)
+{
+	return streq(state, "running") || streq(state, "paused") || streq(state, "restarting") ||
+	       streq(state, "stopping");
 }
 
 static void add_user(struct map *volumes, const json_t *container)
@@ -87,8 +98,7 @@ static void add_user(struct map *volumes, const json_t *container)
 		if (!volume)
 			continue;
 		strv_push_unique(&volume->users, xstrdup(name));
-		if (!streq(state, "running") && !streq(state, "paused") &&
-		    !streq(state, "restarting") && !streq(state, "stopping"))
+		if (!is_running(state))
 			continue;
 		if (!volume->running)
 			volume->running = xstrdup(name);
@@ -97,6 +107,29 @@ static void add_user(struct map *volumes, const json_t *container)
 								: &volume->writers,
 					 xstrdup(id));
 	}
+}
+
+static bool writes_to(const struct inventory *inventory, const json_t *mount, const char *directory)
+{
+	const struct engine_volume *volume =
+		map_get(&inventory->volumes, text_of(mount, "Name") ?: "");
+	const char *source = volume && volume->device ? volume->device : text_of(mount, "Source");
+
+	return source && *source == '/' && !json_is_false(json_object_get(mount, "RW")) &&
+	       (mount_path_is_within(source, directory) || mount_path_is_within(directory, source));
+}
+
+const json_t *inventory_writer(const struct inventory *inventory, const char *directory)
+{
+	const json_t *container, *mount;
+	size_t i, j;
+
+	json_array_foreach (inventory->containers, i, container)
+		json_array_foreach (json_object_get(container, "Mounts"), j, mount)
+			if (is_running(text_of(container, "State")) &&
+			    writes_to(inventory, mount, directory))
+				return container;
+	return NULL;
 }
 
 static void finish(struct inventory *inventory, const struct engine_answer *failed)
@@ -117,6 +150,7 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 	size_t i;
 
 	inventory->request = NULL;
+	inventory->containers = answer->json;
 	json_array_foreach (answer->json, i, container)
 		add_user(&inventory->volumes, container);
 	finish(inventory, engine_ok(answer) && json_is_array(answer->json) ? NULL : answer);

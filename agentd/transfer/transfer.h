@@ -30,6 +30,7 @@ struct agentd;
 struct engine_volume {
 	char *path;    /* its directory; NULL: its files cannot be copied */
 	char *error;   /* the reason if `path` is NULL */
+	char *device;  /* what it mounts, or NULL */
 	char **users;  /* names of the containers */
 	char *running; /* one of them that is running, or NULL */
 	/* Ids of the containers that mount it writable and run, or are paused. */
@@ -37,12 +38,15 @@ struct engine_volume {
 	bool in_pool;
 };
 /* `volumes` maps names to struct engine_volume, and is borrowed. It is NULL if there is an `error`.
- * The request has been freed. */
+ * The request is freed afterwards. */
 typedef void (*inventory_fn)(const struct map *volumes, const char *error, void *userdata);
 struct inventory;
 /* `fn` is called once, after this function has returned. */
 struct inventory *inventory_ask(const struct agentd *agentd, inventory_fn fn, void *userdata);
 void inventory_cancel(struct inventory *inventory);
+/* Only within `fn`: returns the engine's entry (borrowed) for a running container that can write to
+ * the directory or to a part of it, or NULL. */
+const json_t *inventory_writer(const struct inventory *inventory, const char *directory);
 
 /* --- transfers.c: the work of a deploy on one copy */
 enum transfer_task {

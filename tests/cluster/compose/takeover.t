@@ -43,6 +43,15 @@ like "$(ployzctl plan -f compose.yaml -f less.yaml 2>&1)" 'no service mounts wik
 run ployzctl deploy --yes </dev/null
 is "$code $(original)" '2 true always' 'a script must choose'
 
+for mode in rw ro; do
+	docker run --detach --name "other-$mode" --network none --stop-timeout 0 --volume "$PWD/uploads:/uploads:$mode" ployz-hello:1 \
+		>"$work/out" 2>&1 || bail "$(cat "$work/out")"
+done
+run ployzctl deploy --take-over
+like "$(original) $(echo "$err" | xargs -d '\n')" '^true always .*container other-rw mounts [^ ]*/uploads.*docker stop other-rw' \
+	'a directory to which another container can write is not copied'
+docker stop other-rw >"$work/out"
+
 start "$work/broken.log" ployzctl deploy --take-over -f compose.yaml -f broken.yaml
 ok 'a deploy stops the project' within 60 eval '[ "$(original)" = "false no" ]' || diag "$(cat "$work/broken.log")"
 kill -KILL "$started"
