@@ -14,6 +14,7 @@
 struct project_takeover {
 	bool is_declined, is_searched;
 	char **unsearched;		 /* the machines that have not answered */
+	char **older;			 /* those whose version prevents a search */
 	struct takeover *found;		 /* NULL: there is nothing to take over */
 	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
 };

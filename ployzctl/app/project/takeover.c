@@ -11,6 +11,7 @@ void takeover_clear(struct project_takeover *takeover)
 {
 	takeover_free(takeover->found);
 	strv_free(takeover->unsearched);
+	strv_free(takeover->older);
 	pairs_free(&takeover->digests);
 	pairs_free(&takeover->hostnames);
 }
@@ -67,8 +68,10 @@ int takeover_search(struct project *project)
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
-		if (strv_contains(keyring_features(&keyring, i->key), feature) &&
-		    strv_contains(keyring_features(&keyring, ctl->local ?: ctl->machine), feature))
+		if (!strv_contains(keyring_features(&keyring, i->key), feature) ||
+		    !strv_contains(keyring_features(&keyring, ctl->local ?: ctl->machine), feature))
+			strv_push(&project->takeover.older, xstrdup(i->key));
+		else
 			answers_ask(ctl, &answers, SUBJECT_AGENT_PROJECT, i->key, &request,
 				    REQUEST_USEC);
 	return await_answers(ctl, &answers) < 0 ? await_report(ctl, NULL)
@@ -89,6 +92,24 @@ int takeover_check_search(const struct project *project, const struct plan *plan
 					      "project on machine %s",
 					      *machine);
 	return 0;
+}
+
+static void warn_of_machines(const struct project_takeover *takeover)
+{
+	_cleanup_free_ char *older = takeover->older ? machines_phrase(takeover->older) : NULL;
+
+	for (char **machine = takeover->unsearched; machine && *machine; machine++)
+		terminal_line(stderr,
+			      "warning: cannot check whether Compose has data of this project on "
+			      "machine %s: its agentd or its engine does not answer",
+			      *machine);
+	if (older)
+		terminal_line(
+			stderr,
+			"warning: cannot check whether Compose has data of this project on "
+			"%s: the cluster is not fully upgraded; to take such data over, first "
+			"upgrade all machines",
+			older);
 }
 
 /* --- the data */
@@ -299,12 +320,8 @@ int takeover_prepare(struct project *project)
 
 	for (size_t i = 0; c->project && !code && i < project->manifest->n_services; i++)
 		code = check_anonymous(project, project->manifest->services[i].name);
-	for (char **machine = project->takeover.unsearched;
-	     project->manifest->n_volumes && machine && *machine; machine++)
-		terminal_line(stderr,
-			      "warning: cannot check whether Compose has data of this project on "
-			      "machine %s: its agentd or its engine does not answer",
-			      *machine);
+	if (project->manifest->n_volumes)
+		warn_of_machines(&project->takeover);
 	if (code || !found)
 		return code;
 	add_sources(project, found);
