@@ -12,43 +12,69 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_uninit = { rows, sizeof(struct setup_options), NULL };
 
-/* Returns NAMESPACE/VOLUME for a copy that agentd takes for live, or NULL. An engine volume is
- * named `ployz.NAMESPACE.VOLUME`, and then its generation unless that is 1. */
-static char *live_volume(const char *name)
+/* Leaves ctl->bus NULL if the cluster of this machine does not answer. */
+static void connect_locally(struct ployzctl *ctl, const char *machine)
 {
-	_cleanup_(strv_freep) char **parts = strv_split(name, ".");
-	_cleanup_free_ char *state = NULL;
-	int64_t generation = 1;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (strv_count(parts) < 3 ||
-	    (parts[3] && int_parse(parts[3], 1, INT64_MAX, &generation) < 0))
-		return NULL;
-	state = xasprintf(SETUP_STATE "/agentd/" VOLUME_STATE_FILE, parts[1], parts[2],
-			  (long long)generation);
-	return access(state, F_OK) < 0 && errno == ENOENT ? xasprintf("%s/%s", parts[1], parts[2])
-							  : NULL;
+	/* These variables might point to another cluster. */
+	unsetenv("PLOYZ_CONTEXT");
+	unsetenv("PLOYZ_DIR");
+	if (machine && session_find(ctl, &failure) >= 0 && streq(ctl->local, machine))
+		session_sign_in(ctl, ctl->loop, &ctl->bus, &failure);
 }
 
-/* The copies of an earlier cluster have no state either. */
-static void print_if_live(const struct setup *setup, char *const *all, const char *name)
+/* Returns false if the store does not answer, and then disconnects, so that it waits only once. */
+static bool read_head(struct ployzctl *ctl, const char *ns, struct head **ret)
 {
-	_cleanup_free_ char *volume = live_volume(name);
-	size_t candidates = 0;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
 
-	for (; volume && *all; all++) {
-		_cleanup_free_ char *other = live_volume(*all);
+	if (ctl->bus &&
+	    await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, ret, &failure) < 0)
+		bus_free(steal(ctl->bus));
+	return ctl->bus;
+}
 
-		candidates += streq(other, volume);
-	}
-	if (candidates > 1)
+/* agentd has a state file for a snapshot, and for a copy that is incomplete, sealed or replaced. */
+static bool has_state(const char *ns, const char *volume, int64_t generation)
+{
+	_cleanup_free_ char *path = xasprintf(SETUP_STATE "/agentd/" VOLUME_STATE_FILE, ns, volume,
+					      (long long)generation);
+
+	return access(path, F_OK) == 0;
+}
+
+/* Only the head shows which copy is live, because one of an earlier cluster or from before a
+ * failover may have no state file. An engine volume is named `ployz.NAMESPACE.VOLUME`, and then its
+ * generation unless that is 1. */
+static void print_copy(const struct setup *setup, const char *machine, const char *name)
+{
+	_cleanup_(strv_freep) char **parts = strv_split(name, ".");
+	_cleanup_(head_freep) struct head *head = NULL;
+	const struct head_volume *record = NULL;
+	int64_t generation = 1;
+
+	if (strv_count(parts) < 3 || !name_valid(parts[1]) ||
+	    (parts[3] && int_parse(parts[3], 1, INT64_MAX, &generation) < 0) ||
+	    has_state(parts[1], parts[2], generation))
+		return;
+	if (!read_head(setup->ctl, parts[1], &head)) {
 		terminal_line(stderr,
-			      "  %s is one of %zu copies of volume %s; before you go on, find the "
-			      "generation in use with `ployzctl volume ls`",
-			      name, candidates, volume);
-	else if (volume)
-		terminal_line(stderr, "  %s has the live data of volume %s%s", name, volume,
+			      "  cannot check whether %s is the live copy of volume %s/%s: the "
+			      "store cannot be read; check its data before you use it",
+			      name, parts[1], parts[2]);
+		return;
+	}
+	record = head ? head_volume(head, parts[2], machine) : NULL;
+	if (record && !record->uncommitted && record->generation == generation)
+		terminal_line(stderr, "  %s has the live data of volume %s/%s%s", name, parts[1],
+			      parts[2],
 			      setup->survey.peers ? ", unless another machine has taken its place"
 						  : "");
+	else
+		terminal_line(stderr, "  %s is not the committed copy of volume %s/%s", name,
+			      parts[1], parts[2]);
 }
 
 static void warn_of_volumes(const struct setup *setup)
@@ -65,8 +91,10 @@ static void warn_of_volumes(const struct setup *setup)
 	list = strv_join(volumes, ", ");
 	terminal_line(stderr, "the cluster loses these volumes, which stay in the engine: %s",
 		      list);
+	connect_locally(setup->ctl, machine);
 	for (char **name = volumes; *name; name++)
-		print_if_live(setup, volumes, *name);
+		print_copy(setup, machine, *name);
+	bus_free(steal(setup->ctl->bus));
 	if (setup->survey.peers && machine)
 		terminal_line(stderr,
 			      "  if the machine is still a member, run `ployzctl machine drain %s "
