@@ -273,9 +273,13 @@ static int choose_values(struct project *project)
 		code = own_check_removed(&project->reader, project->head->lineage);
 	if (code)
 		return code;
-	return versions_choose(&project->values, &project->reader,
+	code = versions_choose(&project->values, &project->reader,
 			       (is_lost ? VERSIONS_LOST : 0U) |
 				       (project->own.reader ? VERSIONS_BRANCH : 0U));
+	if (!code && project->own.reader && project->head)
+		versions_mark_copies(&project->values, project->head->lineage->source,
+				     project->own.secrets);
+	return code;
 }
 
 static int open_namespace(struct project *project)

@@ -50,6 +50,27 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 				      "cannot %s namespace %s: %s", verb, plan->ns, first);
 }
 
+static void drop_warnings(struct plan *plan, enum warning_kind kind)
+{
+	_cleanup_(strv_freep) char **texts = steal(plan->warnings), **dropped = NULL;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < plan->n_warning_details; i++) {
+		struct warning *warning = &plan->warning_details[i];
+
+		if (warning_is(warning, kind)) {
+			strv_push(&dropped, warning_text(warning));
+			codec_clear(&warning_schema, warning);
+		} else {
+			plan->warning_details[kept++] = *warning;
+		}
+	}
+	plan->n_warning_details = kept;
+	for (char **text = texts; text && *text; text++)
+		if (!strv_contains(dropped, *text))
+			strv_push(&plan->warnings, xstrdup(*text));
+}
+
 int deploy_task_plan(struct deploy_task *task)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -76,6 +97,8 @@ int deploy_task_plan(struct deploy_task *task)
 		return await_report(ctl, &failure);
 	if (!task->plan->head && streq(task->verb, "remove"))
 		return namespace_report(task->plan->ns);
+	if (task->resets_env)
+		drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
 	if (task->unnamed)
 		mistakes_check_unnamed(task->plan, task->manifest);
 	if (task->values)

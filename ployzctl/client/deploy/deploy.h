@@ -294,6 +294,7 @@ struct deploy_task {
 	struct fill *fills;		 /* what a restore gives to volumes; owned */
 	size_t n_fills;
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
+	bool resets_env;	 /* it is meant to lose the variables of a removed branch */
 	/* If `approved` is set, the deploy is refused unless the namespace is at `plan_seq`.
 	 * Otherwise that is the sequence of its own plan. */
 	bool approved;

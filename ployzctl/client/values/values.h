@@ -80,6 +80,9 @@ enum versions_flag {
 /* Pins the secrets in `made` to the versions of `target` with the same values, or else to new
  * versions, which versions_store() writes. */
 int versions_choose(struct values *values, struct secret_reader *target, unsigned flags);
+/* Marks the new versions of a branch that have only values of its source as copies, so that a
+ * later branch of that name need not ask for them. `own` names the secrets that stay its own. */
+void versions_mark_copies(struct values *values, const char *source, char *const *own);
 int versions_store(const struct values *values);
 /* Returns the digest that operators see: `digest`, extended to the values that the deploy will
  * store. The caller frees it. */

@@ -122,6 +122,38 @@ int versions_choose(struct values *values, struct secret_reader *target, unsigne
 	return code;
 }
 
+/* A secret with variables lacks those that `--env` replaces. */
+static bool is_copy(const char *name, const struct plaintext *value,
+		    const struct plaintext *original)
+{
+	const char *key = NULL;
+	const json_t *field = NULL;
+
+	if (!value->fields || !str_starts(name, SECRET_OF_PROJECT "env-"))
+		return value->size == original->size &&
+		       memcmp(value->text, original->text, value->size) == 0;
+	json_object_foreach (value->fields, key, field)
+		if (!json_equal(field, json_object_get(original->fields, key)))
+			return false;
+	return true;
+}
+
+void versions_mark_copies(struct values *values, const char *source, char *const *own)
+{
+	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = values->reader->ctl,
+								.ns = source,
+								.branch = values->reader->ns };
+
+	for (size_t i = 0; i < values->n_sets; i++) {
+		struct secret_set *set = &values->sets[i];
+		const struct plaintext *original = reader_open(&reader, set->name, 0);
+
+		if (original && !strv_contains(own, set->name) &&
+		    is_copy(set->name, map_get(&values->made, set->name), original))
+			set->origin = SECRET_COPIED;
+	}
+}
+
 int versions_store(const struct values *values)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -374,6 +374,7 @@ static int run(struct branch *branch)
 				      .verb = VERB_BRANCH,
 				      .subject = SUBJECT_BRANCH,
 				      .lineage = &branch->lineage,
+				      .resets_env = branch->options->reset_env,
 				      .replan = branch->waiting };
 	if (!code)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,

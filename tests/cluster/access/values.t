@@ -142,8 +142,18 @@ fails env.LOG_LEVEL ctl diff shop 1
 lacks 'env\.(PAY|URL)'
 should key ci branch shop pr-3 --env PAY_KEY=x --dry-run
 should key ci ns rm pr-4 --volumes --yes
-should ctl ns rm shop --volumes --yes
 case_result 'a plan and a diff list only the changed variable'
+
+should key ci branch shop pr-4 --volumes fresh
+PAY_KEY=sandbox should key ci deploy --namespace pr-4
+should key ci ns rm pr-4 --volumes --yes
+fails 'pr-4/compose-env-web had its own value' key ci branch shop pr-4 --dry-run
+case_result "a second branch is refused only if a deploy gave the first one other values than the source's"
+
+should key ci branch shop pr-1 --reset-env --copy-secrets --dry-run
+lacks 'removed branch'
+should ctl ns rm shop --volumes --yes
+case_result '--reset-env does not warn of the variables that it leaves out'
 
 project site <<'END'
     image: localhost/site:1
