@@ -2,21 +2,27 @@
  * limited, because every client of the deploy receives the output over the bus. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
+#include "agentd/output/kept.h"
 
 #define OUTPUT_USEC (2 * 1000000ull) /* maximum wait for output after the command exits */
+#define POLL_USEC 1000000ull	     /* for a log that Docker cannot follow */
 #define WINDOW_USEC 1000000ull
 #define WINDOW_BYTES (256 * 1024)
 #define WINDOW_LINES 500
 #define LAST_LINES 20 /* final lines that are forwarded even after throttling */
+#define DAMAGED "… (output omitted: the engine's log has a damaged line)"
 
 struct run_output {
 	struct agentd *agentd;
 	const struct agent_run *order;	/* borrowed */
 	char *container;		/* container id */
-	struct engine_request *request; /* NULL: the output is complete */
+	struct engine_request *request; /* NULL: all output so far has been read */
 	struct lines lines;
-	char *last;  /* the last line, which often explains a failure */
-	char *error; /* the last line that states an error, or NULL */
+	struct log_seek seek;
+	struct timer *poll;  /* repeats the search for lines after a damaged one */
+	bool is_last_search; /* it has begun after the command's exit */
+	char *last;	     /* the last line, which often explains a failure */
+	char *error;	     /* the last line that states an error, or NULL */
 	uint64_t received;
 	uint64_t skip;	     /* bytes already received, skipped when reading again */
 	struct timer *limit; /* limits the wait for output after the command exits */
@@ -77,8 +83,13 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	struct run_output *output = userdata;
 	_cleanup_free_ char *text = str_valid(line, size);
 	_cleanup_free_ char *message = xasprintf("%s%s", text, cut ? " … (line truncated)" : "");
+	struct kept_log damage = { 0 };
 
 	timer_disarm(output->hold);
+	if (!log_seek_take(&output->seek, &output->lines, line, size, &damage))
+		return;
+	if (damage.torn_until_usec)
+		forward(output, "stderr", xstrdup(DAMAGED));
 	if (size)
 		keep_last(output, message);
 	if (output->window_lines < WINDOW_LINES) {
@@ -92,22 +103,24 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 static enum http_flow on_output(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct run_output *output = userdata;
+	const bool is_probe = output->seek.state == SEEK_PROBE || output->seek.state == SEEK_EARLY;
 	size_t skipped = (size_t)MIN2(output->skip, (uint64_t)size);
 
 	if (boot_now_usec() - output->window_since >= WINDOW_USEC)
 		begin_window(output);
-	if (output->window_bytes >= WINDOW_BYTES || output->left_out) {
+	if (!is_probe && (output->window_bytes >= WINDOW_BYTES || output->left_out)) {
 		output->throttled = true;
 		timer_disarm(output->hold);
 		timer_arm(output->window, WINDOW_USEC);
 		return HTTP_PAUSE;
 	}
-	output->window_bytes += size;
+	if (!is_probe)
+		output->window_bytes += size;
 	output->skip -= skipped;
 	output->received += size - skipped;
 	lines_feed(&output->lines, data + skipped, size - skipped);
 	timer_arm_within(output->hold, LINE_HOLD_USEC);
-	return HTTP_GO_ON;
+	return output->seek.enough ? HTTP_END : HTTP_GO_ON;
 }
 
 static void on_hold(void *userdata)
@@ -136,19 +149,63 @@ static void is_complete(struct run_output *output)
 		output->complete(output->userdata);
 }
 
-static void on_end(_unused_ const struct http_answer *answer, void *userdata)
+static void reset_lines(struct run_output *output)
+{
+	lines_clear(&output->lines);
+	output->lines = (struct lines){ .timed = output->seek.state != SEEK_OFF,
+					.fn = on_line,
+					.userdata = output };
+	output->skip = 0;
+}
+
+static void on_end(const struct http_answer *answer, void *userdata);
+
+static bool ask_next(struct run_output *output)
+{
+	if (output->seek.state == SEEK_READ || output->seek.state == SEEK_IDLE)
+		output->is_last_search = output->ended;
+	output->seek.polls = true;
+	if (!log_seek_next(&output->seek, (int64_t)time_now_usec()))
+		return false;
+	reset_lines(output);
+	log_source_ask(output->agentd->engine, output->container, &output->seek.request, on_output,
+		       on_end, output, &output->request);
+	return true;
+}
+
+/* Looks for further lines until the command has exited, because Docker ends an answer at a damaged
+ * line without an error. */
+static void search(void *userdata)
+{
+	struct run_output *output = userdata;
+
+	timer_disarm(output->poll);
+	if (ask_next(output))
+		return;
+	if (output->ended && !output->is_last_search && ask_next(output))
+		return;
+	if (!output->ended && output->seek.state != SEEK_OFF)
+		timer_arm(output->poll, POLL_USEC);
+	is_complete(output);
+}
+
+static void on_end(const struct http_answer *answer, void *userdata)
 {
 	struct run_output *output = userdata;
 
 	output->request = NULL;
-	is_complete(output);
+	lines_flush(&output->lines);
+	if ((answer->error < 0 && !output->seek.enough) || answer->status >= 300)
+		output->seek.state = SEEK_OFF;
+	search(output);
 }
 
 /* `more` holds additional query parameters. */
 static void read_output(struct run_output *output, const char *more)
 {
 	_cleanup_free_ char *path =
-		xasprintf("/containers/%s/logs?stdout=1&stderr=1%s", output->container, more);
+		xasprintf("/containers/%s/logs?stdout=1&stderr=1%s%s", output->container,
+			  output->lines.timed ? "&timestamps=1" : "", more);
 
 	engine_stream(output->agentd->engine, "GET", path, NULL, on_output, on_end, output,
 		      &output->request);
@@ -159,8 +216,8 @@ static void read_last_lines(struct run_output *output)
 {
 	_cleanup_free_ char *tail = xasprintf("&tail=%d", LAST_LINES);
 
-	lines_clear(&output->lines);
-	output->lines = (struct lines){ .fn = on_line, .userdata = output };
+	output->seek = (struct log_seek){ .state = SEEK_OFF };
+	reset_lines(output);
 	begin_window(output);
 	forward(output, "stderr", xstrdup("… (output omitted; the last lines follow)"));
 	read_output(output, tail);
@@ -173,32 +230,39 @@ static void on_limit(void *userdata)
 	struct run_output *output = userdata;
 
 	timer_disarm(output->window);
-	engine_cancel(steal(output->request));
 	if (output->reread) {
+		engine_cancel(steal(output->request));
+		if (output->seek.search.found)
+			forward(output, "stderr", xstrdup(DAMAGED));
 		is_complete(output);
 		return;
 	}
 	output->reread = true;
 	timer_arm(output->limit, OUTPUT_USEC);
 	if (output->throttled) {
+		engine_cancel(steal(output->request));
 		read_last_lines(output);
-		return;
+	} else if (output->seek.state <= SEEK_READ) {
+		engine_cancel(steal(output->request));
+		output->skip = output->received;
+		read_output(output, "");
 	}
-	output->skip = output->received;
-	read_output(output, "");
 }
 
 struct run_output *run_output_new(struct agentd *agentd, const struct agent_run *order,
 				  const char *container, loop_fn complete, void *userdata)
 {
 	struct run_output *output = xcalloc(1, sizeof(*output));
+	const struct log_range all = { .tail = -1, .until_usec = INT64_MAX, .follow = true };
 
 	output->agentd = agentd;
 	output->order = order;
 	output->container = xstrdup(container);
 	output->complete = complete;
 	output->userdata = userdata;
-	output->lines = (struct lines){ .fn = on_line, .userdata = output };
+	log_seek_begin(&output->seek, &all, agentd->engine->podman, (int64_t)time_now_usec());
+	reset_lines(output);
+	output->poll = timer_new(agentd->daemon->loop, search, output);
 	output->limit = timer_new(agentd->daemon->loop, on_limit, output);
 	output->window = timer_new(agentd->daemon->loop, on_window, output);
 	output->hold = timer_new(agentd->daemon->loop, on_hold, output);
@@ -209,10 +273,9 @@ struct run_output *run_output_new(struct agentd *agentd, const struct agent_run 
 void run_output_end(struct run_output *output)
 {
 	output->ended = true;
-	if (output->request)
-		timer_arm(output->limit, OUTPUT_USEC);
-	else
-		output->complete(output->userdata);
+	timer_arm(output->limit, OUTPUT_USEC);
+	if (!output->request)
+		search(output);
 }
 
 const char *run_output_last(const struct run_output *output)
@@ -225,6 +288,7 @@ void run_output_free(struct run_output *output)
 	if (!output)
 		return;
 	engine_cancel(output->request);
+	timer_free(output->poll);
 	timer_free(output->hold);
 	timer_free(output->limit);
 	timer_free(output->window);

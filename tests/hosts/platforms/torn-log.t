@@ -53,4 +53,20 @@ should ctl deploy -f "$work/shop.yaml"
 shows "$(seq 20 && seq 22 42)" --since 10m
 prints 'cannot be read'
 case_result 'a deploy keeps them'
+
+web shop localhost/web:1 m1 "pre_deploy: {command: [sh, -c, 'echo note-1; until [ -e /tmp/torn ]; do sleep 1; done;
+      for i in 2 3 4 5; do echo note-\$i; done; until [ -e /tmp/seen ]; do sleep 1; done; echo note-6; exit 1']}"
+start "$work/output" ployzctl --dir "$lab/m1" deploy -f "$work/shop.yaml"
+within 60 grep -q ' note-1$' "$work/output" || bail "the command does not run: $(cat "$work/output")"
+export DOCKER_HOST="unix://$lab/m1/run/docker.sock"
+container=$(docker ps --latest --quiet --no-trunc)
+printf '{"log":"to' >>"$lab/m1/engine/containers/$container/$container-json.log"
+docker exec "$container" sh -c ': >/tmp/torn'
+within 30 grep -q ' note-4$' "$work/output" || wrong 'the output stops'
+docker exec "$container" sh -c ': >/tmp/seen'
+wait "$started"
+prints 'log has a damaged line'
+prints 'its last line: .*note-6'
+[ "$(grep -v 'last line' "$work/output" | sed -n 's/.* note-\(.\)$/\1/p' | xargs)" = '1 3 4 5 6' ] || wrong "$(cat "$work/output")"
+case_result 'the output of a pre_deploy command continues too'
 done_testing
