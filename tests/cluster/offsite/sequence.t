@@ -260,4 +260,20 @@ succeeds offsite set "$repository" --recovery-file "$recovery"
 said 'which keeps last=3'
 case_result 'the backups are turned off, and continue with the same rules' "$work/out"
 
+built=localhost/ployz/site/web:$(printf %016x $$)
+engine_image "$built" || bail 'the engine takes no image'
+at_end "engine_image_rm $built"
+web_manifest site 1 built | sed "s,$image:v1,$built," >"$work/site.yaml"
+succeeds deploy -f "$work/site.yaml"
+succeeds offsite backup site
+succeeds offsite restore site --as beside --host site.test=beside.test --yes
+serves beside.test built
+succeeds ns rm beside --yes
+succeeds ns rm site --yes
+engine_image_rm "$built"
+succeeds offsite restore site --as alone --host site.test=alone.test --yes
+said "loading image $built"
+serves alone.test built
+case_result 'a build is restored into another namespace, also when only the backup has it' "$work/out"
+
 done_testing
