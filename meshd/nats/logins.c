@@ -18,6 +18,7 @@ struct logins {
 	int64_t sequence, applied; /* of `wanted`, and of the list that the server has */
 	bool confirmed, restarted, overdue;
 	uint64_t requested_usec; /* boot-time clock; 0: not yet */
+	uint64_t stopping_until; /* boot-time clock; until then, a requested restart is awaited */
 	struct timer *poll;
 	struct bus_request *request;
 };
@@ -30,30 +31,43 @@ static void insist(struct logins *logins)
 
 	if (!logins->requested_usec || waited_usec >= OVERDUE_USEC) {
 		logins->overdue |= logins->requested_usec != 0;
-		logins->requested_usec = boot_now_usec();
 		logins->meshd->reloading_until = boot_now_usec() + STORE_ASK_USEC;
 		logins->writer.request(meshd->config, logins->wanted);
+		/* The server's time begins after the write, which is slow on a busy disk. */
+		logins->requested_usec = boot_now_usec();
 	} else if (waited_usec >= RESTART_USEC && !logins->restarted &&
 		   !meshd->tracker->note->next && !logins->writer.is_requested(meshd->config)) {
 		log_notice("the local bus has not reloaded its operators; restart requested");
 		logins->restarted = servers_restart(meshd->config, "nats") == 0;
+		if (logins->restarted)
+			logins->stopping_until = boot_now_usec() + OVERDUE_USEC;
 	}
 }
 
+static void on_bus_state(_unused_ bool connected, void *userdata)
+{
+	struct logins *logins = userdata;
+
+	logins->stopping_until = 0;
+}
+
+/* The answer of a server that is about to be restarted does not count. After a late reload, a
+ * command would otherwise end just before the bus refuses connections. */
 static void on_health(const struct failure *failure, const struct server_health *health,
 		      void *userdata)
 {
 	struct logins *logins = userdata;
+	const bool counts = !failure && boot_now_usec() >= logins->stopping_until;
 
 	logins->request = NULL;
-	logins->confirmed = !failure && streq(health->tag, logins->tag);
+	logins->confirmed = counts && streq(health->tag, logins->tag);
 	if (logins->confirmed) {
 		logins->applied = logins->sequence;
 		logins->requested_usec = 0;
 		logins->overdue = logins->restarted = false;
 		return;
 	}
-	if (!failure)
+	if (counts)
 		insist(logins);
 	timer_arm(logins->poll, logins->overdue ? WATCH_ERROR_USEC : POLL_USEC);
 }
@@ -135,11 +149,13 @@ struct logins *logins_new(struct meshd *meshd, struct logins_writer writer)
 	logins->meshd = meshd;
 	logins->writer = writer;
 	logins->poll = timer_new(meshd->loop, ask_tag, logins);
+	bus_watch_state(meshd->bus, on_bus_state, logins);
 	return logins;
 }
 
 void logins_free(struct logins *logins)
 {
+	bus_unwatch_state(logins->meshd->bus, logins);
 	bus_request_cancel(logins->request);
 	timer_free(logins->poll);
 	login_records_clear(&logins->records);

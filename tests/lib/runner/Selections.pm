@@ -125,7 +125,7 @@ my %SELECTIONS = (
 		cluster/commands/commands.t" } ],
 	slow => [ 'soak/slow/slow.t', Totals::own 'slow' ],
 	suite => [ sub { jobs('quick'), files 'cluster/{deploy,dev,engine,faults,inspect}/*.t cluster/mesh/drain.t
-		cluster/access/{context,isolation,secret,hostile-{container,daemon,manifest,operator}}.t
+		cluster/access/{context,isolation,late-reload,secret,hostile-{container,daemon,manifest,operator}}.t
 		cluster/store/compact-restart.t' } ],
 	system => [ sub { map { jobs($_) } qw(lab-short units kernel machines mesh-short quorum-short) } ],
 	thread => [ sub { sanitized 'thread', $THREADED } ],
