@@ -62,19 +62,24 @@ commands_are_gone() {
 ended_in_agentd() {
 	[ "$(grep -c "cannot continue request \(download\|volume.export\): operator $holder" "$lab/m2/log/agentd.log")" = 2 ]
 }
-# all_end WHAT VERB…: runs the verb, after which all connections must end in time.
+# all_end WHAT VERB…: runs the verb. All connections must end in time after it has reported the change. They are
+# watched while it runs, because it then waits for the buses of all machines.
 all_end() {
-	what=$1 began=$(centiseconds)
+	what=$1
 	shift
-	should ctl "$@"
+	start "$work/verb.out" ployzctl --dir "$lab/m1" "$@"
+	within 60 grep -q "^operator ${holder}[: ]" "$work/verb.out" || wrong "$*: $(cat "$work/verb.out")"
+	began=$(centiseconds)
 	within 20 ended_in_agentd
 	: >"$work/removed"
 	within 20 commands_are_gone || wrong "still running: $(inside m2 pgrep -afx 'sleep 90.')"
 	for kind in $KINDS; do
 		within 20 has_ended "$kind" || wrong "$kind: $(tail -n 3 "$work/$kind.out")"
 		[ $(($(centiseconds) - began)) -le $LIMIT_CS ] || wrong "it took $(($(centiseconds) - began))0 ms"
+		[ "$kind" != "${KINDS##* }" ] || wait "$started" || wrong "$* ended with $?: $(cat "$work/verb.out")"
 		case_result "refused: keeping a connection for $kind after $what (repeated check)"
 	done
+	cp "$work/verb.out" "$work/output"
 }
 opens_nothing() { # opens_nothing OPERATOR: on any machine.
 	for member in $members; do
