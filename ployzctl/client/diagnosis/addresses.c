@@ -79,7 +79,8 @@ void status_check_hosts(const struct status *status, struct problem_list *proble
 		_cleanup_free_ char *text =
 			why ? hosts_of_machine(&addresses, snapshot, machine) : NULL;
 
-		/* A removed machine's address may now belong to a balancer. */
+		/* Reports a problem only if the address refuses visitors, because a removed
+		 * machine's address may now belong to a balancer. */
 		if (text && snapshot->members[i]->life_cycle == MACHINE_REMOVED &&
 		    hosts_are_refused(&addresses, snapshot, machine))
 			problem_add(problems, PROBLEM_HOST_MISDIRECTED, OBJECT_OF(machine),

@@ -111,7 +111,8 @@ static bool same_step(struct relation r)
 	       streq(r.effect->problem->next, r.cause->problem->next);
 }
 
-/* agentd knows best what takes the room. */
+/* Ranks the reports of a full disk. agentd's ranks higher, because agentd knows what uses the
+ * space. */
 static int disk_rank(const struct finding *disk)
 {
 	return 4 * !disk->problem->advisory + 2 * streq(disk->problem->daemon, "agentd") +

@@ -194,7 +194,8 @@ static char *recovery_of(const struct status *status)
 	return xstrdup("recover");
 }
 
-/* Without the store no witness can be asked, so a broken link looks like a dead machine. */
+/* Returns the step for a silent machine of the store. The step may also name the link, because
+ * without the store a broken link looks like a dead machine. */
 static struct next_step store_machine_step(const struct status *status, const char *machine)
 {
 	_cleanup_free_ char *recovery = recovery_of(status);

@@ -141,7 +141,8 @@ static bool is_accounted_for(const struct status *status, const struct head *hea
 {
 	if (head->open || head_instance(head, instance->id, NULL))
 		return true;
-	/* Its deploy may have begun after the head was read. */
+	/* Accepts a recent instance of a later epoch, because its deploy may have begun after the
+	 * head was read. */
 	if (instance->epoch > head->epoch &&
 	    status_age_usec(status, instance->since) < STEP_DEADLINE_USEC)
 		return true;
@@ -160,7 +161,8 @@ static bool is_accounted_for(const struct status *status, const struct head *hea
 	return status_age_usec(status, head->at) < STEP_DEADLINE_USEC;
 }
 
-/* A namespace without a head shows that the store has lost entries, which has its own problem. */
+/* Reports running instances that no head names. Skips a namespace without a head, because another
+ * problem reports the store's lost entries. */
 static void uncommitted_problems(const struct status *status, const struct response *response,
 				 struct problem_list *problems)
 {

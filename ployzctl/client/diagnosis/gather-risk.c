@@ -42,7 +42,8 @@ static int read_stores(struct ployzctl *ctl, struct risk_request *request, struc
 	return 0;
 }
 
-/* The record outlasts the settings, without which the cluster cannot open the repository. */
+/* Reads the record of the backups only if the settings exist, because the cluster cannot open the
+ * repository without the settings. */
 static int read_offsite(struct ployzctl *ctl, struct offsite_state **ret, struct failure *failure)
 {
 	_cleanup_free_ char *subject = secret_subject(SYSTEM_NAMESPACE, OFFSITE_SECRET);
@@ -96,7 +97,8 @@ static char **absent_machines(const struct status *status)
 	return machines;
 }
 
-/* Each of the obstacles is reported as a problem of its own, or is an upgrade in progress. */
+/* Whether placerd can be asked. Reports no obstacle, because each has its own problem or is an
+ * upgrade in progress. */
 static bool can_ask(const struct status *status)
 {
 	if (status->snapshot->mirror || status->keyring_error || status->lacks_key ||

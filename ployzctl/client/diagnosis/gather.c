@@ -203,7 +203,8 @@ static void take_status(const struct status *status, struct observed *observed,
 			status_last_error(status->ctl, observed->daemon, status->asked_usec);
 }
 
-/* An agentd that lists no features is too old for the request. */
+/* Whether the machine's agentd can test the firewall. An agentd that lists no features is too
+ * old. */
 static bool has_trials(const struct status *status, const char *machine)
 {
 	for (size_t i = 0; i < status->n_observed; i++) {

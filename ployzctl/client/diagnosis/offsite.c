@@ -27,7 +27,8 @@ char *status_offsite_summary(const struct status *status)
 	return xasprintf("off-site backup: the last complete one is %s old", age ?: "-");
 }
 
-/* The record expires after 90 days without a command; the settings do not. */
+/* Returns the time of the last complete backup or of the setup. Falls back to the date of the
+ * settings, because the record expires after 90 days without a command. */
 static int64_t protected_since_s(const struct status *status)
 {
 	uint64_t usec = 0;

@@ -73,7 +73,8 @@ static void store_problems(const struct status *status, struct problem_list *pro
 
 /* --- standbys */
 
-/* Once its time has passed, such a standby looks newer than it is. */
+/* Reports standbys that are dated in the future, because such a standby later looks newer than it
+ * is. */
 static void standby_date_problems(const struct status *status, struct problem_list *problems)
 {
 	for (size_t i = 0; i < status->workload.n_standbys; i++) {

@@ -103,7 +103,8 @@ static void run_problem(const struct timetable_row *row, struct problem_list *pr
 	     run->due_s);
 }
 
-/* If no timerd can run a schedule, none records that its runs are missed. */
+/* Reports a run that is overdue by the clock, because no missed run is recorded if no timerd can
+ * run the schedule. */
 static void overdue_problem(const struct timetable_row *row, uint64_t now_usec,
 			    struct problem_list *problems)
 {

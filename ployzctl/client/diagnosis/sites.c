@@ -333,7 +333,8 @@ void status_site_problems(const struct status *status, struct problem_list *prob
 			    status->traffic_error);
 }
 
-/* The gateways cannot distinguish long polls from pages that have hung for hours. */
+/* Notes the routes whose requests are often abandoned. This is only a note, because the gateways
+ * cannot distinguish long polls from pages that have hung for hours. */
 void status_abandoned_notes(const struct status *status, struct problem_list *notes)
 {
 	for (size_t i = 0; i < status->snapshot->n_heads; i++) {

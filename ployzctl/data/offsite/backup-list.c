@@ -131,7 +131,7 @@ static struct listed_backup listed_backup_of(const char *snapshot, char *const *
 	return backup;
 }
 
-/* The number decides, because the clock of one machine may be wrong. */
+/* Orders by number before time, because the clock of one machine may be wrong. */
 static int newest_first(const void *a, const void *b)
 {
 	const struct listed_backup *x = a, *y = b;

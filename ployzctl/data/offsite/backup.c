@@ -350,7 +350,8 @@ static void print_saved(const struct run *run)
 
 /* --- the retention */
 
-/* `forget --prune` would also remove the data of a snapshot that it has failed to remove. */
+/* Removes the expired snapshots, and prunes in a separate command, because `forget --prune` would
+ * also remove the data of a snapshot that restic has failed to remove. */
 static int forget(struct run *run, struct failure *failure)
 {
 	static const char *const prune[] = { "prune", NULL };
@@ -441,7 +442,8 @@ static bool report_retention(const struct run *run)
 	return rival || rewound;
 }
 
-/* The store may have lost entries since the backup began. meshd then refuses this request. */
+/* Fails if the store has lost entries since the backup began, in which case meshd refuses this
+ * request. */
 static int check_store(struct ployzctl *ctl, struct failure *failure)
 {
 	return await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, NULL, failure);

@@ -69,7 +69,7 @@ char **catalogue_shared_tags(const struct catalogue *catalogue)
 	return tags_with("shared", catalogue);
 }
 
-/* restic splits a tag at its commas. */
+/* Gives each retention rule its own tag, because restic splits a tag at commas. */
 char **catalogue_rules_tags(const struct catalogue *catalogue)
 {
 	_cleanup_(strv_freep) char **rules = strv_split(catalogue->keep, ", ");
@@ -245,7 +245,8 @@ static int refuse_newer(struct failure *failure)
 			   "it is from a newer version");
 }
 
-/* Many backups may name the part of an image, so its loss must not make their data unusable. */
+/* Lists an image whose part is gone in `lacks`. Many backups may share that part, and their volumes
+ * must stay usable. */
 static void drop_removed_images(const struct listed_backup *backup, struct saved_namespace *saved)
 {
 	for (size_t i = saved->n_images; i-- > 0;) {

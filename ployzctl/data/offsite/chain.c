@@ -194,7 +194,8 @@ void chain_record(const struct backup_list *list, const char *run, struct offsit
 
 	state->chain = chain;
 	chain->serial++;
-	/* A backup that the store had forgotten may have writes that the volumes lack. */
+	/* Pins a backup that the store had forgotten, because that backup may have writes that the
+	 * volumes lack. */
 	if (last && last->forgotten)
 		strv_push_unique(&chain->pinned, xstrdup(last->id));
 	for (char **id = last ? last->link.pinned : NULL; id && *id; id++)

@@ -37,7 +37,8 @@ int download_feed_import(const struct repository *repository, const struct task_
 	_cleanup_(volume_step_freep) struct volume_step *step = NULL;
 	int r = 0;
 
-	/* The deploy reports an agentd that does not answer. */
+	/* Retries after transient failures, because the deploy reports an agentd that does not
+	 * answer. */
 	while (!step || !step->ticket) {
 		volume_step_free(steal(step));
 		failure_clear(failure);

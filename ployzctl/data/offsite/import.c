@@ -17,7 +17,8 @@ static int ask(struct ployzctl *ctl, enum subject_id subject, const void *reques
 
 /* --- secrets */
 
-/* Those of the settings and of the alerts belong to the cluster that has made them. */
+/* Whether a restore imports the secret. The secrets of the off-site settings and of alerts are left
+ * out, because they belong to the original cluster. */
 static bool is_portable(const struct secret *secret)
 {
 	return secret->n_versions &&
@@ -429,7 +430,8 @@ static void note_backups(struct turn *turn, const struct restoration *restoratio
 		saved_note(turn->state, used, catalogue_namespace(used, restoration->ns), false);
 }
 
-/* The reason for --at may be that the newest backup is damaged. */
+/* Returns the newest retention rules. Only warns if the rules cannot be read, because the operator
+ * may use --at to avoid a damaged backup. */
 static struct offsite_settings *read_rules(const struct backup_source *source)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

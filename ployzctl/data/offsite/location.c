@@ -155,7 +155,8 @@ static void add_escaped(struct strbuf *url, const char *text)
 			strbuf_printf(url, "%%%02X", *at);
 }
 
-/* restic reads the two variables itself only since 0.16.1. */
+/* Puts the login of a REST server into the URL, because restic reads the login from variables only
+ * since 0.16.1. */
 char *location_with_login(const char *repository, const struct pairs *variables)
 {
 	const char *user = pairs_get(variables, REST_USER), *host = NULL;

@@ -158,8 +158,9 @@ static bool has_ended(struct restic *restic)
 	return !restic->pid;
 }
 
-/* restic 0.18 repeats its first request for 15 minutes, also if the bucket is absent or the key is
- * wrong. restic still writes the file, so its offset must not move. */
+/* Whether restic is retrying to find a repository that may be absent; restic 0.18 does so for 15
+ * minutes, even with a wrong key. Uses pread(), because restic still writes at the file's
+ * offset. */
 static bool is_in_vain(const struct restic *restic)
 {
 	char text[REASON_MAX_BYTES] = "";

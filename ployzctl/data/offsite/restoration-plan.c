@@ -19,7 +19,7 @@ static int ask_placerd(const struct manifest *manifest, const struct fill *fills
 	r = await_answer(preview->ctl, SUBJECT_PLAN, &preview->request, PLAN_USEC, ret, failure);
 	if (failure->code != FAILURE_NO_QUORUM)
 		return r;
-	/* The lost machine may have been the store's leader. */
+	/* Asks once more, because the lost machine may have been the store's leader. */
 	failure_clear(failure);
 	return await_answer(preview->ctl, SUBJECT_PLAN, &preview->request, PLAN_USEC, ret, failure);
 }
@@ -73,7 +73,8 @@ static void note_copies(const struct inventory *inventory, struct restoration *r
 	}
 }
 
-/* An older daemon would give an empty snapshot neither its owner nor the image's files. */
+/* Refuses to start a lost volume empty, because an older daemon would give an empty snapshot
+ * neither its owner nor the image's files. */
 static int refuse_empty(const struct restoration *restoration)
 {
 	for (size_t i = 0; i < restoration->n_volumes; i++) {

@@ -84,7 +84,8 @@ const char *restoration_unused_label(const struct history *history,
 	return NULL;
 }
 
-/* An import would give the running revision the data of another. */
+/* Whether the download must go into a snapshot, because a direct import would give the running
+ * revision the data of another revision. */
 bool restoration_needs_snapshot(const struct inventory *inventory,
 				const struct restoration *restoration, const char *volume)
 {
@@ -97,7 +98,8 @@ bool restoration_is_download(const struct inventory_item *item)
 {
 	const struct capture *capture = item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
 
-	/* The snapshots that an operator takes have the revision of that time. */
+	/* Recognises a download by its label and its lack of a revision, because an operator's
+	 * snapshot has a revision. */
 	return capture && !capture->revision && str_starts(capture->name, RESTORATION_LABEL);
 }
 
