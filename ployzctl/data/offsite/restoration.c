@@ -278,7 +278,8 @@ static int provide_once(struct providing *image, const struct layout *layout)
 	return loader ? provide_image(image, image->machines, loader) : 0;
 }
 
-/* A deploy copies no image of a service that has `pull: never`. */
+/* Loads the image of a service with `pull: never` on each possible host, because a deploy does not
+ * copy such an image. */
 static int provide_service(struct providing *image, const struct layout *layout,
 			   const struct service *spec)
 {

@@ -67,7 +67,8 @@ static int add_restoration(struct recovering *recovering, const char *ns)
 	return code;
 }
 
-/* A namespace can claim a path on a host only after the owner of that host has granted it. */
+/* Ranks namespaces with grants directly after `system`, because another namespace can claim a path
+ * on a host only after the grant. */
 static int rank_of(const struct restoration *restoration)
 {
 	if (streq(restoration->ns, SYSTEM_NAMESPACE))
@@ -276,7 +277,7 @@ static int place(struct recovering *recovering)
 	return code;
 }
 
-/* A namespace that does not fit keeps no other one down. */
+/* Prints the plans. A namespace that does not fit does not prevent the restore of the others. */
 static int report(struct recovering *recovering)
 {
 	bool feasible = false;

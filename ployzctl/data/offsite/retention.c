@@ -178,8 +178,8 @@ static void keep_removed(const struct decision *decision)
 	}
 }
 
-/* So does a volume, also if another has taken its name. A creation, an import, a failover and
- * another cluster each begin a new volume, which lacks data that the old one had. */
+/* Keeps the last backup of a removed or replaced volume. A creation, an import, a failover and
+ * another cluster each begin a new volume, which lacks data of the old volume. */
 static void keep_replaced(const struct decision *decision)
 {
 	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
@@ -199,7 +199,8 @@ static void keep_replaced(const struct decision *decision)
 	}
 }
 
-/* A backup that is typed after an accident must not replace the one of that night. */
+/* Without a rule `last`, keeps the backups within a day of the newest, so that a manual backup
+ * after an accident does not replace the nightly backup. */
 static bool is_recent(const struct backup_list *list, size_t index, const struct keep *keep)
 {
 	return !keep->counts[KEEP_LAST] &&

@@ -245,7 +245,7 @@ static bool has_previous_password(const struct setup *setup)
 	       streq(setup->wanted->recovery->password, setup->before->recovery->password);
 }
 
-/* Every machine that was ever a member knows the previous keys. */
+/* Avoids the previous keys for a new repository, because every former member knows those keys. */
 static int renew_keys(struct setup *setup, const struct failure *unopened)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

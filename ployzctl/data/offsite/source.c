@@ -255,7 +255,8 @@ void source_warn_of_rewind(const struct listed_backup *backup, const char *ns)
 				      *name, (long long)backup->number, *name);
 }
 
-/* The password alone does not show that the file belongs to the backup. */
+/* Checks that the recovery file has the key of the backup's secrets, which a correct password does
+ * not prove. */
 static int check_key(const struct backup_source *source, const struct catalogue *catalogue,
 		     struct failure *failure)
 {

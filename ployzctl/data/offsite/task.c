@@ -130,7 +130,7 @@ int task_delegate(const struct repository *repository, const struct task_order *
 	struct recovery access = *repository->recovery;
 	struct task_order whole = *order;
 
-	/* No task opens the secrets of a catalogue. */
+	/* Withholds the log's key, because no task opens the secrets of a catalogue. */
 	access.log_key = "-";
 	whole.recovery = &access;
 	whole.uncached = repository->uncached;

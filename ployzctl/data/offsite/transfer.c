@@ -16,7 +16,7 @@ static int open_pipe(int ends[2], struct failure *failure)
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
 				   "no pipe can be created: %s", strerror(errno));
-	/* A smaller pipe is only slower. */
+	/* Ignores a failure, because a smaller pipe is only slower. */
 	fcntl(ends[0], F_SETPIPE_SZ, PIPE_BYTES);
 	return 0;
 }

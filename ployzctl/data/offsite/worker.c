@@ -175,7 +175,8 @@ int verb_offsite_task(struct ployzctl *ctl, _unused_ const struct command *comma
 	if (work(ctl, id, order, answer, &failure) < 0) {
 		if (!failure_is_set(&failure))
 			return await_report(ctl, NULL);
-		/* The client would take these for a silence of this machine. */
+		/* Reports a transient failure as final, because the client would otherwise conclude
+		 * that this machine has not answered. */
 		if (failure_is_transient(&failure) && order && order->kind == TASK_PLAIN)
 			failure.code = FAILURE_FAILED;
 		answer->error = error_from_failure(&failure);
