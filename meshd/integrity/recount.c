@@ -29,8 +29,9 @@ void recount_free(struct recount *recount)
 	free(recount);
 }
 
-/* An entry that exists now, and is not after the last delivered one, has existed during the whole
- * reading. The result thus holds while the stream changes, and for a part of a reading. */
+/* Reports damage if the leader counts more entries up to the last delivered one than were
+ * delivered. Those entries existed during the whole reading, so the result also holds for a
+ * changing stream or a partial reading. */
 static void on_info(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct recount *recount = userdata;

@@ -8,7 +8,7 @@
 #include "meshd/meshd.h"
 #include "meshd/tracker/tracker.h"
 
-/* A leader that has just started may be behind for a moment. */
+/* How long a leader may be behind before it counts as damaged; a new leader can lag briefly. */
 #define BEHIND_USEC 10000000ull
 #define STEP_DOWN_USEC 3000000ull /* between two requests to step down */
 /* If all stores are contradicted, elections must not go on for ever. */
@@ -29,7 +29,8 @@ static const char *own_seat(const struct meshd *meshd)
 	return seat ? seat->id : NULL;
 }
 
-/* The mark ends with its seat, its generation or its witness, whose mirror may have been wrong. */
+/* Returns the damage mark, or NULL. A mark expires when the seat or generation changes, or when the
+ * witness, whose mirror may have been wrong, is no longer a member. */
 static const struct damage_mark *current_mark(const struct meshd *meshd)
 {
 	const struct damage_mark *mark = meshd->tracker->note->damage;

@@ -8,7 +8,8 @@
 #include "meshd/tracker/tracker.h"
 
 #define REPEAT_USEC 3000000ull
-/* Entries also expire, at slightly different times on each store. */
+/* Consecutive attempts that must find a loss, because entries expire at slightly different times on
+ * each store. */
 #define CONFIRMATIONS 3
 #define ATTEMPTS_MAX 10 /* while a stream changes, or a store does not answer */
 
@@ -80,8 +81,8 @@ static size_t count_alike(const struct scrub *scrub, enum streams_id id, size_t 
 	return count;
 }
 
-/* If the last entry of a subject is cut off, the one before it comes back, and only the size
- * differs. */
+/* Whether a majority agrees on another size than this replica's. Sizes are compared because the
+ * count stays equal when a subject's last entry is lost and the previous entry reappears. */
 static bool is_outvoted(const struct scrub *scrub, enum streams_id id)
 {
 	const size_t half = scrub->batch->count / 2;

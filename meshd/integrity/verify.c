@@ -64,7 +64,8 @@ static void finish(void *userdata)
 	begin(check);
 }
 
-/* Another machine may not have polled the store since it has gone back in time. */
+/* Fails the check if the store contradicts what another machine has seen, because that machine may
+ * not have polled the store and objected yet. */
 static void judge_others(struct check *check, const struct poll *poll)
 {
 	for (size_t i = 0; i < check->batch->count && !failure_is_set(&check->failure); i++) {
@@ -100,7 +101,8 @@ static void on_polled(struct poll *result, void *userdata)
 		store_failure(&verdict, known, meshd->init, poll, &check->failure);
 	else
 		judge_others(check, poll);
-	/* The caller may have read from a damaged leader, so a later leader does not help. */
+	/* Does not poll again after damage, because the caller may already have read from the
+	 * damaged leader. */
 	if (!failure_is_set(&check->failure) || verdict.state == STORE_DAMAGED ||
 	    failure_is_set(&meshd->error) || ++check->polls == POLLS_MAX)
 		finish(check);
@@ -189,7 +191,8 @@ void verify_then(struct meshd *meshd, enum verify_depth depth, struct bus_call *
 		check->repeat = timer_new(meshd->loop, poll_store, check);
 		check->limit = timer_new(meshd->loop, finish, check);
 	}
-	/* The caller would not wait for two checks, and would go on. */
+	/* Refuses at once while a check runs, because the caller would time out during a second
+	 * check and then proceed. */
 	if (check->serves && !check->whole && is_contradicted(meshd, &failure)) {
 		bus_call_fail(call, &failure);
 		return;
@@ -199,7 +202,8 @@ void verify_then(struct meshd *meshd, enum verify_depth depth, struct bus_call *
 		begin(check);
 }
 
-/* A deploy cannot outlast a migration. Other changes wait for its end, so it has another code. */
+/* Answers store.check. A migration is reported as FAILURE_NOT_READY, so that callers can recognise
+ * the migration and wait for its end. */
 static void answer(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -34,7 +34,8 @@ static void request_free(struct attach_request *request)
 	free(request);
 }
 
-/* Other daemons may publish to the inboxes of meshd, and must not get entries this way. */
+/* Whether the request names a mirror's subjects for the reply and the entries. Other daemons may
+ * publish to meshd's inboxes, and must not get entries this way. */
 static bool is_from_mirror(const struct bus_message *message, const json_t *json)
 {
 	const char *deliver = json_string_value(
@@ -65,7 +66,8 @@ static void on_request(const struct bus_message *message, void *userdata)
 					  .body = steal(json),
 					  .level = xstrdup(bus_header(message, API_LEVEL)),
 					  .arrived = boot_now_usec() };
-	/* A mirror loses its consumer when the store restarts, which a poll may not notice. */
+	/* Requests an audit when a mirror attaches again, because the store may have restarted
+	 * between two polls. */
 	if (meshd->poll && meshd->poll->mirrors[row - streams_rows].attached)
 		audits_request(meshd);
 	poll_within(meshd, 0);

@@ -96,7 +96,8 @@ void audit_compare(const struct audit_reading *reading, struct suspects *suspect
 	map_clear(&histories, free);
 }
 
-/* A store that has gone back in time has other entries, but these are newer than the mirror's. */
+/* Ignores entries that are newer than the mirror's last one, because a store that has gone back in
+ * time reuses sequences. */
 bool audit_finds_hole(const struct audit_reading *reading)
 {
 	const struct lost_entries *mirror = &reading->mirror, *store = &reading->store;

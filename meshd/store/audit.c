@@ -148,7 +148,8 @@ struct audit *audit_start(struct meshd *meshd, bool whole, uint64_t limit_usec, 
 	for (enum streams_id id = 0; meshd->marker && id < STREAMS_COUNT; id++) {
 		struct part *part = &audit->parts[id];
 
-		/* A change asks agentd for the instances, and fails without its manifest. */
+		/* A short audit reads only intent and secrets, because a change gets the instances
+		 * from agentd, and fails anyway if its manifest is missing. */
 		if (whole ? !streams_rows[id].mirrored
 			  : id != STREAMS_INTENT && id != STREAMS_SECRETS)
 			continue;

@@ -31,7 +31,8 @@ static void reading_end(struct meshd *meshd)
 	free(reading);
 }
 
-/* Machines publish their facts again, and a lost manifest belongs to a lost head. */
+/* Tracks only intent and secrets, because machines publish their facts again, and a lost manifest
+ * belongs to a lost head. */
 int lost_load(struct meshd *meshd, struct failure *failure)
 {
 	meshd->lost.tails[STREAMS_INTENT] = tail_new(meshd, STREAMS_INTENT);
@@ -58,7 +59,8 @@ void lost_polled(struct meshd *meshd)
 
 /* --- the comparison */
 
-/* A full disk does not delay the new generation; the report then lasts until meshd ends. */
+/* Adds the lost changes to the report and saves the report. A failed write is only logged, so that
+ * a full disk does not delay the new generation. */
 static void keep(struct meshd *meshd, const struct lost_report *found)
 {
 	struct lost *lost = &meshd->lost;
@@ -139,7 +141,8 @@ static void compare(struct meshd *meshd, enum streams_id id, const struct lost_e
 	reading->follow = stream_follow_new(meshd->bus, &options, &ops, reading);
 }
 
-/* A machine changes to another store only if an operator has ordered that. */
+/* Skips the comparison for a mirror of another store, because an operator has ordered that
+ * change. */
 bool lost_is_settled(struct meshd *meshd, enum streams_id id)
 {
 	const struct polled_stream *mirror = &meshd->poll->mirrors[id];

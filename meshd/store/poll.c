@@ -327,7 +327,8 @@ static void on_suspect(const struct failure *failure, const struct stream_entry 
 	end_inquiry(inquiry);
 }
 
-/* A store that has gone back in time may have grown past the last entry of a mirror. */
+/* Sets `continued` for each mirror. While a mirror waits to attach or the verdict is an error, its
+ * last entry becomes a suspect, because a reverted store may have grown past that entry. */
 static void suspect_mirrors(struct polling *polling)
 {
 	const struct meshd *meshd = polling->meshd;
@@ -408,7 +409,7 @@ void poll_within(struct meshd *meshd, uint64_t usec)
 		timer_arm_within(meshd->timer, usec);
 }
 
-/* An inbox of meshd is private to its machine. */
+/* Uses an inbox of meshd as the prefix, because such an inbox is private to its machine. */
 char *poll_mirror_api(const struct meshd *meshd)
 {
 	return xasprintf("_INBOX.meshd.%s.mirror", meshd->machine);

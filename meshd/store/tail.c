@@ -59,7 +59,8 @@ void tail_free(struct tail *tail)
 	free(tail);
 }
 
-/* A follower may deliver a new generation before the next poll has seen it. */
+/* Keeps only entries of the tail's generation, because a follower may deliver a new generation
+ * before a poll has seen that generation. */
 static void keep(struct tail *tail, const struct stream_follow *from,
 		 const struct stream_entry *entry)
 {
@@ -82,7 +83,7 @@ static void on_stored(const struct stream_entry *entry, void *userdata)
 	keep(tail, tail->store, entry);
 }
 
-/* An outdated mirror is replaced only after it has been read. */
+/* Polls at once if the mirror is outdated, because its replacement has waited for this reading. */
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	const struct tail *tail = userdata;

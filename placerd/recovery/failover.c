@@ -61,7 +61,8 @@ static int plan_deploy(const struct manifest *manifest, const struct fill *fills
 	return 0;
 }
 
-/* A copy whose size is not known still needs some room. */
+/* Describes a copy as the source of a restore. An unknown size counts as 1 byte, so that the copy
+ * still needs room. */
 static struct restore_data data_of_copy(const struct ranked_copy *choice)
 {
 	const struct volume_copy *copy = choice->copy;
@@ -123,7 +124,8 @@ static struct move_survey *survey_copies(const struct scenario *scenario, const 
 	return surveys;
 }
 
-/* Checks the copies as leased does, and adds the room of those that could have done without. */
+/* Checks the copies as leased does. Adds to `taken` the size of each snapshot that could be
+ * promoted but will be copied. */
 static int check_copies(const struct failover *failover, struct restore_placement *placement,
 			struct failure *failure)
 {
@@ -207,7 +209,8 @@ static bool brings_back(const struct failover *failover)
 	return failover->placement.n_fills;
 }
 
-/* A deploy copies no image of a service that has `pull: never`. */
+/* Whether the slot needs its image from the backup. With `pull: never` a deploy copies no image, so
+ * only an image on the slot's own machine counts. */
 static bool needs_saved_image(const struct failover *failover, const struct plan_slot *row)
 {
 	const struct head_service *service = head_service(failover->view->head, row->service);

@@ -10,7 +10,8 @@ static bool answers(const struct scenario *scenario, const char *machine)
 	return view && view->probe;
 }
 
-/* A removal moves the machine's store first. */
+/* Whether the store keeps its quorum. A removal always keeps the quorum, because the store is moved
+ * first. */
 static bool keeps_quorum(const struct scenario *scenario)
 {
 	const struct risk_request *request = scenario->input->request;
@@ -31,7 +32,7 @@ static bool is_hit(const struct scenario *scenario, const struct head_service *s
 	return false;
 }
 
-/* A service that runs to its completion is needed only for the start of others. */
+/* Whether the service has run to completion, so that its loss stops no dependent service. */
 static bool has_finished(const struct scenario *before, const struct head_service *service)
 {
 	const struct host host = { .view = scenario_machine(before, service->slots[0].machine) };
@@ -71,7 +72,8 @@ static const char *stopped_dependency(const struct comparison *c, const struct n
 	return NULL;
 }
 
-/* For an instance whose machine is already lost, only its image shows the paths. */
+/* Returns the image's VOLUME paths without a mount, for an instance that no machine lists. Adds a
+ * note if the image is unknown too. */
 static char **possible_image_data(const struct comparison *c, const struct namespace_view *view,
 				  const struct service *spec)
 {
@@ -179,7 +181,8 @@ static bool recover_namespace(struct scenario *scenario, struct namespace_view *
 	return has_machine && failover_commit(&failover, loss);
 }
 
-/* Nothing starts on a machine that is drained. */
+/* Activates one answering machine if none is active, because nothing starts on a drained
+ * machine. */
 static void activate_one(struct scenario *scenario)
 {
 	const struct member *drained = NULL;
@@ -228,9 +231,8 @@ static void recover(struct scenario *scenario, struct risk_loss *loss)
 		judge_service(scenario, &loss->services[i]);
 }
 
-/* A restore deploys the revision of the backup. The record of an earlier version has no hash and no
- * images.
- */
+/* Judges whether the service returns from the revision in the backup. Skips the checks of manifest
+ * and image for a record of an earlier version, which lists neither. */
 static void judge_restored(const struct scenario *scenario, struct risk_service *row,
 			   struct risk_loss *loss)
 {
@@ -253,7 +255,8 @@ static void judge_restored(const struct scenario *scenario, struct risk_service 
 	row->recovered = row->reason ? 0 : row->replicas;
 }
 
-/* The new machines are not known, so the restore plans its deploys when it runs. */
+/* Plans the recovery when no machine is left. Plans no deploys, because the new machines are not
+ * known. */
 static void restore_cluster(struct scenario *scenario, struct risk_loss *loss)
 {
 	const struct offsite_state *offsite = scenario->input->request->offsite;
@@ -281,7 +284,8 @@ static bool is_complete(const struct risk_loss *loss)
 	return !loss->uncopied;
 }
 
-/* An answer for 200 machines must fit into one message. */
+/* Drops the services that keep running and recover in full, so that an answer for 200 machines fits
+ * into one message. */
 static void drop_unharmed(struct risk_loss *loss)
 {
 	size_t kept = 0;

@@ -21,7 +21,8 @@ static bool is_standby(const struct lost_volume *volume, size_t index)
 	       ancestry_is_standby(volume->record, volume->choices[index].copy);
 }
 
-/* One standby that works is enough. A standby that is missing or unreachable is another problem. */
+/* Reports a failover to a standby that would be refused or needs another manifest. One working
+ * standby is enough. Missing and unreachable standbys are reported elsewhere. */
 static void check_standbys(const char *ns, const struct lost_volume *volume,
 			   struct problem_list *problems)
 {
@@ -47,7 +48,8 @@ static void check_standbys(const char *ns, const struct lost_volume *volume,
 			    volume->reasons[first]);
 }
 
-/* A new machine could still take the backup, so this is only a note. */
+/* Reports a backup that the remaining machines could not use. The report is only a note, because a
+ * new machine could take the backup. */
 static void check_backup(const char *ns, const struct lost_volume *volume,
 			 struct problem_list *notes)
 {

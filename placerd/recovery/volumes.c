@@ -6,7 +6,8 @@
 
 #include "lib/model/rules/mounts.h"
 
-/* For one group. The planner's refusals seldom depend on the copies, and each takes many plans. */
+/* Limits on the combinations of copies that are tried for one group. Few refusals are allowed,
+ * because a refusal takes many plans and seldom depends on the copies. */
 #define ATTEMPTS_MAX 256
 #define REFUSALS_MAX 3
 

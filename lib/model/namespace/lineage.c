@@ -63,7 +63,7 @@ bool lineage_has_host(const struct manifest *manifest, const char *host)
 	return false;
 }
 
-/* A host that already has its new name stays. */
+/* Returns the host's name in the branch, or NULL. A host that has its new name keeps that name. */
 static const char *new_host(const struct lineage *lineage, const char *host)
 {
 	for (size_t i = 0; i < lineage->hosts.count; i++)
@@ -91,7 +91,8 @@ static bool remap(const struct lineage *lineage, const char *service, struct rou
 			strv_push_unique(omitted,
 					 xasprintf("host %s of service %s", name, service));
 	}
-	/* The operator's own certificate names the hosts of the source. */
+	/* Changes to automatic TLS, because the operator's certificate names the hosts of the
+	 * source. */
 	if (route->http && route->http->options.tls.secret) {
 		route_tls_custom.free(&route->http->options.tls);
 		route->http->options.tls.mode = TLS_AUTO;

@@ -64,7 +64,8 @@ enum ancestry ancestry_of(const struct head_volume *record, const struct volume_
 {
 	enum ancestry ancestry = ANCESTRY_ANCESTOR;
 
-	/* The epoch of a download is that of its arrival. It has only the writes of its backup. */
+	/* A download counts as an ancestor, because its epoch dates its arrival and not its
+	 * data. */
 	if (!record || ancestry_is_download(copy->capture))
 		return ANCESTRY_ANCESTOR;
 	ancestry = ancestry_of_epoch(record, ancestry_epoch(copy));

@@ -32,8 +32,8 @@ char *copy_ranking_adoption(const char *machine, const struct volume_copy *copy)
 	return xasprintf("to use %s, run `%s`", what, command);
 }
 
-/* A replaced copy never runs again, so its adoption needs room for another one. Not every caller
- * has measured it. */
+/* Mentions disk space if a replaced copy is unmeasured or too large, because an adoption copies its
+ * data. */
 static void put_room(struct strbuf *text, const struct ranked_copy *choice)
 {
 	const struct volume_copy *copy = choice->copy;
@@ -110,7 +110,8 @@ static void put_silent_standby(struct strbuf *text, const struct copy_search *s)
 	}
 }
 
-/* The standbys in agentd's status lack the names that an adoption needs. */
+/* Returns the next step for a ranking that is not empty. Refers to `volume show` if a backup may be
+ * newer, or if an adoption needs an engine name that the listing lacks. */
 static char *offer_of(const struct copy_search *s, const struct ranked_copy *choices, size_t count)
 {
 	struct strbuf text = STRBUF_INIT;

@@ -324,8 +324,8 @@ bool copy_ranking_needs_failover(const struct copy_search *s)
 
 /* --- the method */
 
-/* An adoption needs no service and no other volume, so it serves every copy that cannot fail over.
- */
+/* Chooses a restore for the backup, a failover for a standby without an obstacle, and otherwise an
+ * adoption, which needs no service and no other volume. */
 void copy_ranking_set_method(const struct copy_search *s, struct ranked_copy *choice)
 {
 	const struct service *service = mounting_service(s);

@@ -24,7 +24,8 @@ struct ranking {
 
 /* --- the copies */
 
-/* What a restore has downloaded is older than its snapshot, and the backup stands for it. */
+/* Whether the snapshot is left out of the ranking. A download is left out because its data is older
+ * than its epoch, and the backup itself is ranked. */
 static bool is_temporary(const struct capture *capture)
 {
 	return capture->kind == CAPTURE_EXPORT || ancestry_is_download(capture);
@@ -62,7 +63,7 @@ static void collect(struct ranking *ranking, const struct copy_holder *machine)
 
 /* --- their epochs */
 
-/* `time` may be NULL. */
+/* Whether `time`, which may be NULL, is known and not later than the backup. */
 static bool precedes_backup(const struct ranking *ranking, const char *time)
 {
 	uint64_t usec = 0;
@@ -164,8 +165,8 @@ static bool is_current(const struct ranking *ranking, const struct volume_copy *
 		      : successor_of(ranking, copy) == INT64_MAX;
 }
 
-/* A copy with discarded writes still has all those from before them. `first` is the epoch at which
- * it was made. */
+/* Sets `shared` and `ancestry`. A copy with discarded writes is ranked by the writes before the
+ * gap. `first` is the epoch at which the copy was made. */
 static void apply_gaps(const struct head_volume *record, struct entry *entry, int64_t first)
 {
 	const struct gap *gap = ancestry_gap_of(record, first, entry->epoch);
@@ -175,8 +176,8 @@ static void apply_gaps(const struct head_volume *record, struct entry *entry, in
 		entry->choice.ancestry = gap->after ? ANCESTRY_LOST : ANCESTRY_EARLIER;
 }
 
-/* A copy that had gone back in time before it was replaced is older than the copies that it lacks.
- */
+/* Returns the copy's recorded epoch, lowered below each standby or backup whose writes the copy
+ * lacks because its disk had gone back in time. */
 static int64_t aged_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
 	const struct copy_search *s = ranking->search;
@@ -219,14 +220,15 @@ static void place_copy(const struct ranking *ranking, struct entry *entry)
 	} else {
 		entry->epoch = last_epoch(ranking, copy);
 		apply_gaps(record, entry, ancestry_made_epoch(copy));
-		/* After a failover, the state was set when the machine returned. */
+		/* Dates only an ancestor by its change of state, because after a failover the state
+		 * changes when the machine returns. */
 		if (copy->state != COPY_LIVE && choice->ancestry == ANCESTRY_ANCESTOR)
 			choice->taken = xstrdup(copy->since);
 	}
 }
 
-/* The backup of another cluster, or of an earlier version, has no epoch. After a restore of the
- * store, the next deploy may get the epoch of a backup again. */
+/* Adds the backup to the ranking. Clocks place a backup without an epoch (of another cluster or an
+ * earlier version). Clocks also break ties, because a restored store may reuse an epoch. */
 static void add_backup(struct ranking *ranking)
 {
 	struct entry backup = { .choice.taken = offsite_time(ranking->backup.at_s),

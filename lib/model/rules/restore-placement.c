@@ -173,7 +173,8 @@ static int admission_of(const struct manifest *manifest, const struct group *gro
 	return admission;
 }
 
-/* A machine that promotes a snapshot to the volume needs one copy, if both have the same driver. */
+/* Returns the disk space that the group needs on the machine. A snapshot that is already there
+ * needs none if the machine can promote the snapshot with the same driver. */
 static struct restore_placement_space need_on(const struct restore_placement_input *input,
 					      const struct group *group,
 					      const struct copy_holder *machine, bool with_pool)
@@ -332,7 +333,8 @@ static void follow_group(struct restore_placement *result, const struct group *g
 	}
 }
 
-/* Only the manifest can change the driver that a record has. */
+/* Makes the volume a plain directory in the manifest, because only the manifest can override the
+ * recorded driver. */
 static void drop_driver(struct restore_placement *result, const char *name,
 			const struct copy_holder *machine)
 {
@@ -353,7 +355,8 @@ static void drop_driver(struct restore_placement *result, const char *name,
 			machine->listed->pool_bytes < 0 ? "btrfs pool" : "room in its btrfs pool"));
 }
 
-/* leased decides this with the real sizes, after the download. A pool shares the blocks. */
+/* Adds a note for each download that will itself become the volume for lack of room. The note is a
+ * prediction: leased decides with the real sizes. A copy in a pool needs no room. */
 static void note_in_place(const struct fitting *fitting, const struct group *group,
 			  const struct candidate *chosen)
 {
@@ -462,7 +465,8 @@ static bool avoid(const struct fitting *fitting, const struct plan_refusal *refu
 	return true;
 }
 
-/* A volume that neither the manifest nor the head has is imported, and concerns no deploy. */
+/* Plans the deploy. Omits volumes that neither the manifest nor the head has, because those volumes
+ * are imported. */
 static int make_plan(const struct fitting *fitting, struct failure *failure)
 {
 	const struct restore_placement_input *input = fitting->input;

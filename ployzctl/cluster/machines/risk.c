@@ -85,7 +85,8 @@ static void print_risk(const struct risk *risk, char *const *lost)
 	print_caveats(risk, lost);
 }
 
-/* The loss may have happened already, and have taken the quorum. */
+/* Checks that the cluster supports `risk`. Suggests `failover` if there is no quorum, because the
+ * loss may have happened already. */
 static int check_cluster(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

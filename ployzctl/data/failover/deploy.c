@@ -71,7 +71,8 @@ static int begin(struct attempt *attempt)
 
 /* --- the backups */
 
-/* `fill` is NULL for the images. */
+/* Adds the backup of the fill's volume to the restoration, or that of the images if `fill` is
+ * NULL. */
 static int add_backup(struct attempt *attempt, const struct fill *fill)
 {
 	const char *volume = fill ? fill->volume : NULL;
@@ -146,7 +147,7 @@ static int bring_volumes(struct attempt *attempt)
 	return code;
 }
 
-/* After a failure, the deploy pulls the images that a registry has. */
+/* Loads images from the backup. A failure skips only the services whose images no registry has. */
 static int bring_images(struct attempt *attempt)
 {
 	struct restoration *restoration = &attempt->restoration;

@@ -5,7 +5,7 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/gateway/hosts.h"
 
-/* For a lease, unless --wait is given. Schedules keep running while a machine is lost. */
+/* How long to wait for a lease without --wait. A schedule may hold one while a machine is lost. */
 #define DEFAULT_WAIT_USEC (300 * 1000000ULL)
 #define STALE_PLANS_MAX 3
 
@@ -53,7 +53,8 @@ static int check_version(struct ployzctl *ctl)
 			      "cannot fail over: machine %s has an older version", ctl->machine);
 }
 
-/* The cluster finishes the deploy of a command that was interrupted. */
+/* Waits for the open deploys of an earlier failover, which continue after their command is
+ * interrupted. */
 static int await_earlier(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -136,7 +137,7 @@ static void show(const struct failover *failover, FILE *to)
 				      *machine);
 }
 
-/* The last command of the plan is this one. */
+/* Refuses if the plan has commands that must run before `failover`, which is its last command. */
 static int check_preparations(const struct risk_loss *loss)
 {
 	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;

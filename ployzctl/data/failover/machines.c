@@ -11,7 +11,7 @@
 
 static const struct quorum_request show = { .verb = QUORUM_SHOW };
 
-/* A machine may have been removed because a guard needed that. */
+/* Finds removed members too, because a failover may require `machine rm --force` first. */
 static const struct member *find_member(const struct snapshot *snapshot, const char *name)
 {
 	const struct member *member = snapshot_member(snapshot, name);
@@ -67,7 +67,8 @@ static bool all_report(const struct quorum_plan *plan, bool usable)
 	return true;
 }
 
-/* After the time limit, the next request reports what is wrong with the store. */
+/* Waits until all answering machines report the store as `usable`. Returns 0 after the time limit
+ * too, because the next request reports the error. */
 static int await_store(struct ployzctl *ctl, bool usable)
 {
 	const uint64_t until_usec = boot_now_usec() + SETTLE_USEC;
@@ -84,7 +85,8 @@ static int await_store(struct ployzctl *ctl, bool usable)
 	return await_report(ctl, NULL);
 }
 
-/* Without the store, the session's machine is the only witness. */
+/* Waits until the session's machine, the only witness without the store, gets no echoes from
+ * `machine`. Refuses after NOTICE_USEC. */
 static int await_own_echoes(struct ployzctl *ctl, const struct probed_machine *machine)
 {
 	const uint64_t until_usec = boot_now_usec() + NOTICE_USEC;
@@ -199,7 +201,8 @@ static int refuse_unknown(const struct snapshot *snapshot, char *const *machines
 			      "cannot check that machine %s is lost: %s", machine, verdict->reason);
 }
 
-/* placerd and leased check the same for each deploy; this check comes before the question. */
+/* Waits until the witnesses find all machines lost. placerd and leased check the same for each
+ * deploy, but only after the operator has confirmed. */
 static int await_witnesses(struct ployzctl *ctl, const struct snapshot *snapshot,
 			   char *const *machines)
 {
