@@ -270,9 +270,8 @@ bool failover_commit(struct failover *failover, struct risk_loss *loss)
 	if (scenario->input->request->deploys)
 		describe(failover, adapted, array_add(loss->deploys, loss->n_deploys));
 	for (size_t i = 0; i < scenario->n_machines; i++)
-		if (placement->taken[i].bytes)
-			scenario_use_space(scenario, scenario->machines[i].member->id,
-					   placement->taken[i].bytes);
+		scenario_use_space(scenario, scenario->machines[i].member->id,
+				   &placement->taken[i]);
 	scenario_commit(scenario, failover->view, placement->plan, adapted);
 	return true;
 }

@@ -56,7 +56,9 @@ void scenario_explain(struct scenario *scenario, const struct plan *plan);
 /* Applies a plan without refusals. `manifest` is NULL if it stays the same. */
 void scenario_commit(struct scenario *scenario, struct namespace_view *view,
 		     const struct plan *plan, const struct manifest *manifest);
-void scenario_use_space(struct scenario *scenario, const char *machine, int64_t bytes);
+/* Takes the space from the machine's disk and pool, as far as their sizes are known. */
+void scenario_use_space(struct scenario *scenario, const char *machine,
+			const struct restore_placement_space *space);
 /* Whether the namespace has a volume or a slot on a lost machine. */
 bool scenario_concerns(const struct scenario *scenario, const struct head *head);
 /* Returns the number of the service's slots whose instances are ready. */

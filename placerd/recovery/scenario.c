@@ -276,19 +276,23 @@ void scenario_commit(struct scenario *scenario, struct namespace_view *view,
 		commit_volume(&head->volumes[i], plan);
 }
 
-void scenario_use_space(struct scenario *scenario, const char *machine, int64_t bytes)
+void scenario_use_space(struct scenario *scenario, const char *machine,
+			const struct restore_placement_space *space)
 {
 	struct machine_view *view = scenario_machine(scenario, machine);
 	struct volume_listed *listed = map_get(&scenario->listings, machine);
 
-	if (bytes <= 0 || view->copies->free_bytes < 0)
+	if (space->bytes <= 0 && space->pool_bytes <= 0)
 		return;
 	if (!listed) {
 		listed = xmemdup(view->copies, sizeof(*listed));
 		map_put(&scenario->listings, machine, listed);
 		view->copies = listed;
 	}
-	listed->free_bytes -= MIN2(bytes, listed->free_bytes);
+	if (space->bytes > 0 && listed->free_bytes > 0)
+		listed->free_bytes -= MIN2(space->bytes, listed->free_bytes);
+	if (space->pool_bytes > 0 && listed->pool_bytes > 0)
+		listed->pool_bytes -= MIN2(space->pool_bytes, listed->pool_bytes);
 }
 
 /* --- the state of a service */

@@ -283,6 +283,21 @@ static void try_loss(const struct loss_row *row)
 	end_world(&world);
 }
 
+static void test_used_space(void)
+{
+	const struct member member = { .id = (char *)"m1" };
+	const struct volume_listed listed = { .free_bytes = -1, .pool_bytes = 150 * MIB };
+	const struct machine_view machine = { .member = &member, .copies = &listed };
+	_cleanup_(scenario_clear) struct scenario scenario = {
+		.machines = xmemdup(&machine, sizeof(machine)), .n_machines = 1
+	};
+
+	scenario_use_space(&scenario, "m1", &(struct restore_placement_space){ MIB, 100 * MIB });
+	is_int(scenario.machines->copies->pool_bytes, 50 * MIB,
+	       "the next namespace gets only the rest of a pool");
+	is_int(scenario.machines->copies->free_bytes, -1, "an unknown size stays unknown");
+}
+
 int main(void)
 {
 	long blocks = 0;
@@ -291,6 +306,7 @@ int main(void)
 	blocks = blocks_live;
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_loss(&rows[i]);
+	test_used_space();
 	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();
 }
