@@ -1,6 +1,6 @@
 /* The condition for the repair of a store (part of integrity.h). */
-#ifndef PLOYZ_MESHD_QUORUM_REPAIR_GUARD_H
-#define PLOYZ_MESHD_QUORUM_REPAIR_GUARD_H
+#ifndef PLOYZ_MESHD_INTEGRITY_REPAIR_GUARD_H
+#define PLOYZ_MESHD_INTEGRITY_REPAIR_GUARD_H
 
 #include "meshd/store/store.h"
 

@@ -308,7 +308,6 @@ void status_clear(struct status *status);
 
 /* --- risk-text.c */
 
-/* Prints one row for each loss. */
 /* The lines of a loss about its services after the failover, and those about its data. */
 void risk_print_returning(FILE *to, const struct risk_loss *loss);
 void risk_print_data(FILE *to, const struct risk_loss *loss);
