@@ -156,6 +156,20 @@ void sync_poll(struct routed *routed);
  * requests. */
 void sync_confirm(struct routed *routed);
 
+/* --- ports.c */
+
+/* Sets an error on each tcp route whose port is in use by another program, and does the same for
+ * the HTTPS port. */
+void ports_check(struct routed *routed);
+/* Returns why HAProxy could not listen with changed settings, or NULL. The caller frees it. */
+char *ports_settings_error(const struct routed *routed);
+/* Whether any port in `listen_errors` has become available. */
+bool ports_any_freed(const struct routed *routed);
+/* Returns why HAProxy cannot listen for HTTPS, or NULL. The caller frees it. */
+char *ports_https_error(const struct routed *routed);
+/* Returns 0 if all HTTP addresses can be bound, or a negative errno after logging the reason. */
+int ports_check_http(const struct routed_config *config);
+
 /* --- prepare.c */
 
 /* Returns the last saved table, or an empty table. If `ret_entries` is not NULL, it receives the
@@ -172,13 +186,6 @@ int prepare_save(struct routed *routed);
 void prepare_paths(struct routed *routed);
 /* Reads certd's supply if it has changed, and applies it to the table. */
 void prepare_options(struct routed *routed);
-/* Sets an error on each tcp route whose port is in use by another program, and does the same for
- * the HTTPS port. */
-void prepare_check_listens(struct routed *routed);
-/* Returns why HAProxy could not listen with changed settings, or NULL. The caller frees it. */
-char *prepare_settings_error(const struct routed *routed);
-/* Whether any port in `listen_errors` has become available. */
-bool prepare_listen_is_free(const struct routed *routed);
 /* Writes HAProxy's files from the saved table. Returns 0, or a negative errno after logging the
  * reason. */
 int prepare_files(struct routed *routed);

@@ -225,7 +225,7 @@ static enum sync_state request_reload(struct routed *routed)
 
 	if (routed->reload_error && boot_now_usec() < routed->reload_until)
 		return table_reached(routed);
-	error = prepare_settings_error(routed);
+	error = ports_settings_error(routed);
 	if (error)
 		return reload_failed(
 			routed,
@@ -333,7 +333,7 @@ static void make_diff(struct routed *routed)
 	routed->changed = false;
 	routed->syncing = (struct mark){ routed->version, routed->table->watermark };
 	diff_assign(routed->table, &routed->actual, NULL);
-	prepare_check_listens(routed);
+	ports_check(routed);
 	prepare_options(routed);
 	diff_make(routed->table, &routed->actual, routed->map_path, &routed->diff);
 }
@@ -498,7 +498,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 static enum sync_state poll_proxy(struct routed *routed)
 {
 	/* Do not build a table from a partial view, which may be inconsistent. */
-	if (!routed->loaded || routed->partial || !prepare_listen_is_free(routed))
+	if (!routed->loaded || routed->partial || !ports_any_freed(routed))
 		return read_proxy(routed);
 	rebuild_table(routed, &routed->table->watermark);
 	return push_change(routed);

@@ -97,12 +97,12 @@ int prepare_save(struct routed *routed)
 	return 0;
 }
 
-bool prepare_listen_is_free(_unused_ const struct routed *routed)
+bool ports_any_freed(_unused_ const struct routed *routed)
 {
 	return listen_free;
 }
 
-void prepare_check_listens(_unused_ struct routed *routed)
+void ports_check(_unused_ struct routed *routed)
 {
 }
 
