@@ -1,6 +1,7 @@
 /* Project: describes the containers and volumes that have Compose's labels for a namespace. */
 #include "agentd/agentd.h"
 #include "agentd/deploy/takeover.h"
+#include "lib/model/manifest/compose-name.h"
 
 #define LABEL "com.docker.compose."
 
@@ -40,20 +41,15 @@ static const char *text_at(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
-/* A namespace has one hyphen for each run of separators, and `n-` before a leading digit. An image
- * that Compose has built gives its labels to every container, so a container needs a further one.
- */
+/* The object also needs the label `required`, because an image that Compose has built gives the
+ * project's label to every container. */
 static bool is_of_project(const json_t *object, const char *ns, const char *required)
 {
 	const json_t *labels = json_object_get(object, "Labels");
-	_cleanup_(strv_freep) char **parts =
-		strv_split(text_at(labels, LABEL "project") ?: "", "-_");
-	_cleanup_free_ char *name = strv_join(parts, "-");
+	const char *project = text_at(labels, LABEL "project");
+	_cleanup_free_ char *name = project ? name_from_compose(project) : NULL;
 
-	if (!text_at(labels, required) || text_at(labels, "ployz.namespace"))
-		return false;
-	return streq(text_at(labels, LABEL "project"), ns) || streq(name, ns) ||
-	       (!name_valid(name) && str_starts(ns, "n-") && streq(name, ns + 2));
+	return streq(name, ns) && text_at(labels, required) && !text_at(labels, "ployz.namespace");
 }
 
 /* Returns false after answering with the error. */

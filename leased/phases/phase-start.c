@@ -122,12 +122,6 @@ static bool has_room(const struct map *creating, const struct candidate *c)
 	       (uintptr_t)map_get(creating, c->slot->machine) < CREATING_MAX;
 }
 
-/* Whether the whole service waits, and not only this candidate for an instance on its machine. */
-static bool is_blocked(struct rollout *r, const struct candidate *c)
-{
-	return ordering_awaits_run(r, c) || !ordering_may_start(r, c) || ordering_holds(r, c);
-}
-
 static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 {
 	_cleanup_(map_clear_borrowed) struct map creating = MAP_INIT;
@@ -151,7 +145,7 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 		result = failover_blame(r, c, candidate_poll(r, c));
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;
-		if (waited && c->state == CANDIDATE_WAITING && is_blocked(r, c))
+		if (waited && c->state == CANDIDATE_WAITING && ordering_blocks(r, c))
 			blocked = c->service;
 		if (!was_creating)
 			count_creating(&creating, c);

@@ -511,7 +511,7 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 	switch (c->state) {
 	case CANDIDATE_WAITING:
 	case CANDIDATE_STOPPED:
-		if (ordering_awaits_run(r, c) || !ordering_may_start(r, c) || ordering_holds(r, c))
+		if (ordering_blocks(r, c))
 			return PHASE_WAIT;
 		result = ordering_pauses(c) ? candidates_stop_quiet(r, false) : PHASE_DONE;
 		if (result == PHASE_DONE)

@@ -81,8 +81,7 @@ static bool is_follower(const struct rollout *rollout, const struct plan_slot *s
 {
 	const struct participant *p = NULL;
 
-	if (!strv_contains(rollout->plan->followers, slot->service) &&
-	    !strv_contains(rollout->plan->unready_followers, slot->service))
+	if (!plan_has_follower(rollout->plan, slot->service))
 		return false;
 	p = rollout_participant(rollout, slot->machine);
 	return p && !p->unreachable;

@@ -171,17 +171,19 @@ const struct candidate *ordering_find_unready(const struct rollout *r, const str
  * half of its time is over. */
 static bool is_awaited(const struct rollout *r, const struct candidate *c)
 {
+	if (!candidate_is_new(c) || c->late)
+		return false;
 	/* The verdict on a release that has crashed needs no pause. */
-	if (candidate_is_new(c) && !c->late && c->old_runs && crashes_observe(r, c))
+	if (c->old_runs && crashes_observe(r, c))
 		return true;
-	return candidate_is_new(c) && !c->late &&
-	       (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
+	return (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
 	       !has_run(r, c,
 			(candidate_ready_usec(c) + (c->service->once ? READY_ONCE_USEC : 0)) / 2);
 }
 
-/* The pause of a move has begun before any start. */
-bool ordering_holds(const struct rollout *r, const struct candidate *c)
+/* Whether the candidate holds back, so that no pause includes what can be done before it. It never
+ * does in a move, because that pause has begun before any start. */
+static bool holds_back(const struct rollout *r, const struct candidate *c)
 {
 	if (r->n_moves)
 		return false;
@@ -191,4 +193,9 @@ bool ordering_holds(const struct rollout *r, const struct candidate *c)
 		if (is_awaited(r, r->candidates[i]))
 			return true;
 	return false;
+}
+
+bool ordering_blocks(struct rollout *r, const struct candidate *c)
+{
+	return ordering_awaits_run(r, c) || !ordering_may_start(r, c) || holds_back(r, c);
 }

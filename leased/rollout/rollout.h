@@ -81,8 +81,8 @@ bool ordering_awaits_run(const struct rollout *rollout, const struct candidate *
 /* Returns a dependency that is not ready, or NULL. */
 const struct candidate *ordering_find_unready(const struct rollout *rollout,
 					      const struct candidate *candidate);
-/* Whether the candidate holds back, so that no pause includes what can be done before it. */
-bool ordering_holds(const struct rollout *rollout, const struct candidate *candidate);
+/* Whether the whole service waits, and not only this candidate for an instance on its machine. */
+bool ordering_blocks(struct rollout *rollout, const struct candidate *candidate);
 
 /* --- crashes.c (pure) */
 /* Counts the exits in an answer that has an instance, and reports the output of the first. Returns

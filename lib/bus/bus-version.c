@@ -15,8 +15,6 @@
 #include "lib/model/cluster/nats-version.h"
 
 #define NATS_PORT 4222
-#define OLDEST_MAJOR 2
-#define OLDEST_MINOR 10 /* 2.10 introduced `sync_interval: always` */
 #define INFO_MAX 4096
 #define INSTALL_HINT                                                   \
 	"install nats-server " NATS_VERSION_SEATS                      \
@@ -119,7 +117,7 @@ int bus_version_check(const char *server, const char *version, enum failure_code
 	int major, minor;
 
 	if (sscanf(version, "%d.%d", &major, &minor) == 2 &&
-	    (major > OLDEST_MAJOR || (major == OLDEST_MAJOR && minor >= OLDEST_MINOR)))
+	    strverscmp(version, NATS_OLDEST_SERIES) >= 0)
 		return 0;
 	failure_set(failure, code, INSTALL_HINT,
 		    "cannot use %s: version %s is too old and may lose acknowledged writes", server,

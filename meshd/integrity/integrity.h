@@ -25,6 +25,8 @@ void verify_free_all(struct tracker *tracker);
 #define NEXT_RECOVER "run `ployzctl recover` to rebuild it from the local mirrors"
 /* Whether this machine runs one of several stores, and the quorum is not being changed. */
 bool repair_is_replicated(const struct meshd *meshd);
+/* Whether this machine has a store, and no change of the quorum is in progress. */
+bool repair_has_stable_seat(const struct meshd *meshd);
 /* Records that this machine's replica of a stream has lost entries that `witness` has. */
 void repair_mark(struct meshd *meshd, const char *stream, const char *witness);
 /* Records what a recount of a single store has found. Changes continue, because their basis is

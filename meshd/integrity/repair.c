@@ -14,12 +14,16 @@
 /* If all stores are contradicted, elections must not go on for ever. */
 #define STEP_DOWNS_MAX 4
 
-bool repair_is_replicated(const struct meshd *meshd)
+bool repair_has_stable_seat(const struct meshd *meshd)
 {
 	const struct quorum_note *note = meshd->tracker->note;
 
-	return meshd->has_store && note->current->n_seats > 1 && !note->next &&
-	       !note->current->unfinished;
+	return meshd->has_store && !note->next && !note->current->unfinished;
+}
+
+bool repair_is_replicated(const struct meshd *meshd)
+{
+	return repair_has_stable_seat(meshd) && meshd->tracker->note->current->n_seats > 1;
 }
 
 static const char *own_seat(const struct meshd *meshd)

@@ -147,9 +147,7 @@ static bool judge(struct scrub *scrub, enum streams_id id)
 
 static bool may_run(const struct meshd *meshd)
 {
-	const struct quorum_note *note = meshd->tracker->note;
-
-	return meshd->has_store && meshd->marker && !note->next && !note->current->unfinished;
+	return meshd->marker && repair_has_stable_seat(meshd);
 }
 
 static void on_counted_again(void *userdata)

@@ -403,14 +403,14 @@ char **mesh_unreached(const struct mesh *mesh, uint64_t usec)
 static json_t *unreachable_peers(const struct mesh *mesh)
 {
 	const uint64_t now = boot_now_usec();
+	_cleanup_(strv_freep) char **machines = mesh_unreached(mesh, 0);
 	json_t *peers = json_object();
 
-	for (struct map_item *i = NULL; (i = map_next(&mesh->contacts, i));) {
-		const struct reach_state *reach = &((const struct contact *)i->value)->reach;
+	for (char **machine = machines; machine && *machine; machine++) {
+		const struct contact *contact = map_get(&mesh->contacts, *machine);
 
-		if (!reach->reachable)
-			json_object_set_new(peers, i->key,
-					    json_integer((json_int_t)reach_silent(reach, now)));
+		json_object_set_new(peers, *machine,
+				    json_integer((json_int_t)reach_silent(&contact->reach, now)));
 	}
 	return peers;
 }

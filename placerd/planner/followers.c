@@ -4,8 +4,7 @@
 /* Returns false if the plan already has the service as a follower. */
 static bool add(struct plan *plan, const char *service, bool ready)
 {
-	if (strv_contains(plan->followers, service) ||
-	    strv_contains(plan->unready_followers, service))
+	if (plan_has_follower(plan, service))
 		return false;
 	strv_push(ready ? &plan->followers : &plan->unready_followers, xstrdup(service));
 	return true;

@@ -9,7 +9,6 @@
 #include "lib/codec/text.h"
 #include "ployzctl/core/key-files.h"
 
-#define FILE_MAX_BYTES ((size_t)256 << 10)
 #define SUFFIX ".conf"
 #define DERIVED_NAME_MAX 48
 /* ssh may pass the user and the host to a shell, in a ProxyCommand. */
@@ -68,7 +67,7 @@ int context_read(struct context *context, const char *path, struct failure *fail
 	size_t size = 0;
 	int r = 0;
 
-	r = file_read(path, FILE_MAX_BYTES, &bytes, &size);
+	r = file_read(path, CONTEXT_MAX_BYTES, &bytes, &size);
 	if (r < 0 && r != -ENOENT)
 		failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s: %s", path,
 			    strerror(-r));

@@ -14,6 +14,7 @@
 
 #define CONTEXT_SCHEME "ssh://"
 #define CONTEXT_DEFAULT "default" /* the cluster of this machine, unless a file has this name */
+#define CONTEXT_MAX_BYTES ((size_t)256 << 10) /* size limit of a context file */
 #define CONTEXT_LAST_HOST ".last" /* suffix of the file that names the host to try first */
 #define CONTEXT_BY_KEY "key"
 #define TUNNEL_MARK "ployz-tunnel-1 "

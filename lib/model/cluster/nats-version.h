@@ -4,7 +4,8 @@
 
 #include <stdbool.h>
 
-/* The oldest series. It is supported, but its makers no longer maintain it. */
+/* The oldest series, which introduced `sync_interval: always`. It is supported, but its makers no
+ * longer maintain it. */
 #define NATS_OLDEST_SERIES "2.10"
 /* The first version with the request RAFTZ, which a change of the quorum's seats needs. */
 #define NATS_VERSION_SEATS "2.10.26"

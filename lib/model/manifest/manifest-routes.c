@@ -65,3 +65,11 @@ void manifest_features(const struct manifest *manifest, struct pairs *needs)
 		}
 	}
 }
+
+bool manifest_has_secrets(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (service_any_secret(&manifest->services[i], NULL))
+			return true;
+	return false;
+}

@@ -257,8 +257,8 @@ struct manifest {
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
 	struct pairs branch_env;     /* see lib/model/namespace/branch-env.h */
-	/* SERVICE.KEY of each derived key; see lib/model/manifest/derived.h. NULL: the manifest is from a
-	 * program that does not distinguish them. */
+	/* SERVICE.KEY of each derived key; see lib/model/manifest/derived.h. NULL: the manifest is
+	 * from a program that does not distinguish them. */
 	char **derived;
 	json_t *unknown; /* here and above: the keys of a later version in a stored manifest */
 };
@@ -315,6 +315,7 @@ struct setting *service_secret(const struct service *service, const struct setti
 struct setting *service_route_secret(const struct service *service, const struct setting *last);
 /* Like service_secret(), for the secrets of both kinds. */
 struct setting *service_any_secret(const struct service *service, const struct setting *last);
+bool manifest_has_secrets(const struct manifest *manifest);
 bool manifest_has_route_secrets(const struct manifest *manifest);
 /* Like codec_features(), and includes the features that a value needs. */
 void manifest_features(const struct manifest *manifest, struct pairs *needs);

@@ -487,3 +487,9 @@ bool plan_add_warning_once(struct plan *plan, struct warning *warning)
 	plan_add_warning(plan, warning);
 	return true;
 }
+
+bool plan_has_follower(const struct plan *plan, const char *service)
+{
+	return strv_contains(plan->followers, service) ||
+	       strv_contains(plan->unready_followers, service);
+}

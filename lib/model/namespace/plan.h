@@ -275,6 +275,8 @@ const struct plan_volume *plan_fresh_volume(const struct plan *plan);
 
 /* Adds a warning, as text and as fields, and frees it. */
 void plan_add_warning(struct plan *plan, struct warning *warning);
+/* Whether the service is in `followers` or in `unready_followers`. */
+bool plan_has_follower(const struct plan *plan, const char *service);
 /* Like plan_add_warning(), unless the plan already has that text. Returns true if it was added. */
 bool plan_add_warning_once(struct plan *plan, struct warning *warning);
 

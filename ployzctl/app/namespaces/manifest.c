@@ -2,14 +2,6 @@
 #include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 
-static bool has_secrets(const struct manifest *manifest)
-{
-	for (size_t i = 0; i < manifest->n_services; i++)
-		if (service_any_secret(&manifest->services[i], NULL))
-			return true;
-	return false;
-}
-
 static int print(const struct ployzctl *ctl, const char *ns, const struct revision *revision)
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", ns), *text = NULL;
@@ -26,7 +18,7 @@ static int print(const struct ployzctl *ctl, const char *ns, const struct revisi
 		session_json_value(steal(json));
 		return EXIT_DONE;
 	}
-	if (has_secrets(revision->content->manifest))
+	if (manifest_has_secrets(revision->content->manifest))
 		terminal_line(
 			stdout,
 			"# A secret with a `version` keeps that value; remove the key to get the "

@@ -178,10 +178,8 @@ static void print_plan(const struct project *project, const struct plan *plan)
 	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
 	struct plan shown = *plan;
 
-	if (brief_is_for_people(project->ctl) && project->compose.project) {
-		differences_as_written(&plan->differences, project->compose.project, &written);
-		shown.differences = written;
-	}
+	if (brief_is_for_people(project->ctl) && project->compose.project)
+		shown = plan_as_written(plan, project->compose.project, &written);
 	takeover_print(project, stdout);
 	tree_print(stdout, &shown, project->compose.manifest);
 	print_digest(project, plan);

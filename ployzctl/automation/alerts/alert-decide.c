@@ -23,11 +23,6 @@
 #define BACKOFF_MAX_MS 300000
 #define RETRY_AFTER_MAX_S 3600 /* a wrong header must not silence an alert for longer */
 
-static bool is_kind(const struct problem *problem, enum problem_kind kind)
-{
-	return problem_kind_of(problem) == kind;
-}
-
 /* The test adds a link and a table on every machine, which is too much for every check. It also
  * shows whether a machine that has just stopped answering is behind a firewall. */
 bool alert_tests_firewalls(const struct alert_memory *memory)
@@ -36,10 +31,11 @@ bool alert_tests_firewalls(const struct alert_memory *memory)
 		const struct alert_problem *entry = &memory->problems[i];
 
 		if (entry->present &&
-		    (is_kind(&entry->problem, PROBLEM_FIREWALL_DROPS) ||
-		     is_kind(&entry->problem, PROBLEM_FIREWALL_UNTESTED) ||
-		     is_kind(&entry->problem, PROBLEM_MACHINE_FILTERED) ||
-		     (is_kind(&entry->problem, PROBLEM_MACHINE_UNREACHABLE) && entry->wait_ms)))
+		    (problem_kind_of(&entry->problem) == PROBLEM_FIREWALL_DROPS ||
+		     problem_kind_of(&entry->problem) == PROBLEM_FIREWALL_UNTESTED ||
+		     problem_kind_of(&entry->problem) == PROBLEM_MACHINE_FILTERED ||
+		     (problem_kind_of(&entry->problem) == PROBLEM_MACHINE_UNREACHABLE &&
+		      entry->wait_ms)))
 			return true;
 	}
 	return !memory->firewalls_ms;
@@ -318,7 +314,7 @@ static void put_first(struct alert_memory *memory, enum problem_kind kind)
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		const struct alert_problem entry = memory->problems[i];
 
-		if (!is_kind(&entry.problem, kind))
+		if (problem_kind_of(&entry.problem) != kind)
 			continue;
 		memmove(&memory->problems[first + 1], &memory->problems[first],
 			(i - first) * sizeof(entry));

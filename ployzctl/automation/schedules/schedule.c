@@ -180,17 +180,24 @@ static int start(struct ployzctl *ctl, char *name, struct schedule_run **ret,
 	return r;
 }
 
-/* Returns the run that is in progress, which the caller owns, or NULL. */
-static struct schedule_run *read_running(struct ployzctl *ctl, const char *name)
+static int read_state(struct ployzctl *ctl, const char *name, struct schedule_state **ret,
+		      struct failure *failure)
 {
 	_cleanup_free_ char *key = schedule_key(name);
 	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE_STATE, key, NULL);
+
+	return await_entry(ctl, STREAM_STATUS, subject, 0, &schedule_state_schema, (void *)ret,
+			   failure);
+}
+
+/* Returns the run that is in progress, which the caller owns, or NULL. */
+static struct schedule_run *read_running(struct ployzctl *ctl, const char *name)
+{
 	_cleanup_(schedule_state_freep) struct schedule_state *state = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct schedule_run *last = NULL;
 
-	await_entry(ctl, STREAM_STATUS, subject, 0, &schedule_state_schema, (void *)&state,
-		    &failure);
+	read_state(ctl, name, &state, &failure);
 	last = schedule_last_run(state);
 	return last && last->outcome == RUN_RUNNING ? codec_copy(&schedule_run_schema, last) : NULL;
 }
@@ -199,8 +206,6 @@ static struct schedule_run *read_running(struct ployzctl *ctl, const char *name)
 static int await_result(struct ployzctl *ctl, const char *name, int64_t number,
 			struct schedule_state **ret, struct failure *failure)
 {
-	_cleanup_free_ char *key = schedule_key(name);
-	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE_STATE, key, NULL);
 	uint64_t pause_usec = POLL_FIRST_USEC, changed_usec = boot_now_usec();
 
 	while (await_pause(ctl, pause_usec) == 0) {
@@ -209,8 +214,7 @@ static int await_result(struct ployzctl *ctl, const char *name, int64_t number,
 		int r = 0;
 
 		failure_clear(failure);
-		r = await_entry(ctl, STREAM_STATUS, subject, 0, &schedule_state_schema,
-				(void *)&state, failure);
+		r = read_state(ctl, name, &state, failure);
 		run = schedule_find_run(state, number);
 		if (r == 0 && (!run || run->outcome != RUN_RUNNING)) {
 			schedule_state_free(*ret);

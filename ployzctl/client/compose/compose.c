@@ -7,12 +7,12 @@
 #include <sys/syscall.h>
 
 #include "lib/crypto/secret.h"
+#include "lib/model/manifest/compose-name.h"
 
 #define REMARKS_MAX 10000
 #define MESSAGE_MAX 1000 /* bytes */
 #define READ_MAX ((size_t)16 << 20)
 #define READ_MIN 1024 /* what opening a file counts for */
-#define HASH_DIGITS 8
 #define ENUMERATED_MAX 8
 
 struct first_remark {
@@ -396,27 +396,7 @@ const char *compose_relative(const struct compose *c, const char *directory, con
 
 const char *compose_name(const struct compose *c, const char *text)
 {
-	_cleanup_free_ char *hash = NULL;
-	char *name = NULL, *end = NULL;
-	bool lossy = false;
-
-	if (name_valid(text))
-		return text;
-	name = compose_print(c, "%s%s", isalpha((unsigned char)*text) ? "" : "n-", text);
-	end = name;
-	for (const char *p = name; *p; p++) {
-		lossy |= !isascii(*p);
-		if (isalnum((unsigned char)*p))
-			*end++ = (char)tolower((unsigned char)*p);
-		else if (end[-1] != '-')
-			*end++ = '-';
-	}
-	*(end - (end[-1] == '-')) = '\0';
-	if (!lossy && name_valid(name))
-		return name;
-	hash = hash_hex(text, strlen(text));
-	return compose_print(c, "%.*s-%.*s", NAME_LENGTH_MAX - HASH_DIGITS - 1, name, HASH_DIGITS,
-			     hash);
+	return name_valid(text) ? text : document_keep(c->document, name_from_compose(text));
 }
 
 /* --- trees */

@@ -22,9 +22,10 @@ char **tree_brief(const struct plan *plan);
 
 /* --- written-keys.c (pure) */
 
-/* Appends to *ret the differences in the terms of a Compose project: without the keys that follow
- * from others, and with one item for a new part. `project` is NULL for a copy of a namespace. */
-void differences_as_written(const struct differences *all, const struct node *project,
+/* Returns the plan with its differences in the terms of a Compose project: without the keys that
+ * follow from others, and with one item for a new part. The result borrows from `plan`, and from
+ * *ret, which the caller clears. `project` is NULL for a copy of a namespace. */
+struct plan plan_as_written(const struct plan *plan, const struct node *project,
 			    struct differences *ret);
 
 /* --- live.c */

@@ -14,10 +14,8 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 
 	if (task->ctl->options.json)
 		return;
-	if (brief_is_for_people(task->ctl) && (task->written || !task->source)) {
-		differences_as_written(&plan->differences, task->written, &written);
-		shown.differences = written;
-	}
+	if (brief_is_for_people(task->ctl) && (task->written || !task->source))
+		shown = plan_as_written(plan, task->written, &written);
 	if (brief_is_wanted(task->ctl)) {
 		_cleanup_(strv_freep) char **lines = tree_brief(&shown);
 

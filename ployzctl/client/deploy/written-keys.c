@@ -1,4 +1,5 @@
 /* Restates the changed settings of a plan with the keys of the user's Compose files (pure). */
+#include "lib/model/manifest/compose-name.h"
 #include "ployzctl/client/deploy/brief.h"
 
 #define SERVICES "services."
@@ -50,14 +51,12 @@ static bool has_path(const struct node *node, const char *path)
 	return node != NULL;
 }
 
-/* The manifest has a hyphen where Compose allows other separators. */
 static const struct node *service_of(const struct node *project, const char *part)
 {
 	NODE_EACH (service, node_get(project, "services")) {
-		_cleanup_(strv_freep) char **words = strv_split(service->key, "-_.");
-		_cleanup_free_ char *name = strv_join(words, "-");
+		_cleanup_free_ char *name = name_from_compose(service->key);
 
-		if (str_starts(part, SERVICES) && strcasecmp(part + strlen(SERVICES), name) == 0)
+		if (str_starts(part, SERVICES) && streq(part + strlen(SERVICES), name))
 			return service;
 	}
 	return NULL;
@@ -113,9 +112,12 @@ static void add_part(const struct differences *part, const struct node *service,
 		add(ret, &part->items[i], part->items[i].field);
 }
 
-void differences_as_written(const struct differences *all, const struct node *project,
+struct plan plan_as_written(const struct plan *plan, const struct node *project,
 			    struct differences *ret)
 {
+	const struct differences *all = &plan->differences;
+	struct plan shown = *plan;
+
 	for (size_t first = 0, end = 0; first < all->count; first = end) {
 		const char *part = all->items[first].part;
 
@@ -124,4 +126,6 @@ void differences_as_written(const struct differences *all, const struct node *pr
 		add_part(&(struct differences){ all->items + first, end - first },
 			 service_of(project, part), ret);
 	}
+	shown.differences = *ret;
+	return shown;
 }

@@ -68,10 +68,10 @@ static struct finding finding_of(const struct status *status, struct problem *pr
 		.head = at ? at->head : NULL,
 		.service = at && service ? head_service(at->head, service) : NULL,
 	};
+	const struct head_route *route = at ? head_route(at->head, finding.route) : NULL;
 
-	for (size_t i = 0; at && i < at->head->n_routes; i++)
-		if (streq(at->head->routes[i].key, finding.route))
-			finding.service = head_service(at->head, at->head->routes[i].service);
+	if (route)
+		finding.service = head_service(at->head, route->service);
 	if (instance)
 		locate_instance(status, instance, &finding);
 	return finding;

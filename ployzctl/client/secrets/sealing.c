@@ -133,14 +133,6 @@ static int share_version(struct ployzctl *ctl, const struct secret *secret, int6
 
 /* --- a manifest's secrets */
 
-static bool has_secrets(const struct manifest *manifest)
-{
-	for (size_t i = 0; i < manifest->n_services; i++)
-		if (service_any_secret(&manifest->services[i], NULL))
-			return true;
-	return false;
-}
-
 struct setting **secrets_references(const struct manifest *manifest, const char *name,
 				    int64_t version, size_t *ret_count)
 {
@@ -199,7 +191,7 @@ int secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const
 	_cleanup_(secrets_clear) struct secrets stored = { 0 };
 	int r;
 
-	if (!has_secrets(manifest))
+	if (!manifest_has_secrets(manifest))
 		return 0;
 	r = secrets_read(ctl, manifest->ns, NULL, &stored, failure);
 	if (r == 0)

@@ -3,7 +3,6 @@
 #include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/context.h"
 
-#define FILE_MAX_BYTES ((size_t)256 << 10)
 #define REMARK_START "# %s is machine "
 
 static bool lists_host(const char *line, const char *host)
@@ -38,7 +37,7 @@ void context_add_machine(const char *path, const char *host, const char *machine
 {
 	_cleanup_(secret_text_freep) char *before = NULL, *after = NULL;
 	_cleanup_free_ char *setting = xasprintf("ssh = %s\n", host);
-	int r = file_read(path, FILE_MAX_BYTES, &before, NULL);
+	int r = file_read(path, CONTEXT_MAX_BYTES, &before, NULL);
 
 	if (r == 0) {
 		const bool is_listed = delete_lines(before, host, false);
@@ -77,7 +76,7 @@ void context_remove_machine(const struct ployzctl *ctl, const struct member *mac
 
 	if (!ctl->tunnel || !ctl->context_file)
 		return;
-	r = file_read(ctl->context_file, FILE_MAX_BYTES, &text, NULL);
+	r = file_read(ctl->context_file, CONTEXT_MAX_BYTES, &text, NULL);
 	for (char **host = ctl->context.hosts; r == 0 && *host; host++)
 		if (is_machine(ctl, text, *host, machine) && delete_lines(text, *host, true))
 			strv_push(&removed, xstrdup(*host));
