@@ -1,6 +1,7 @@
 /* Follow: reads the store, and passes its entries to the network, policy, filter and probe code. */
 #include "agentd/agentd.h"
 #include "agentd/output/kept.h"
+#include "lib/store/head-decode.h"
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
@@ -88,7 +89,8 @@ void follow_apply_checks(struct agentd *agentd)
 	map_clear(&agentd->early_heads, drop_head);
 }
 
-static void take_head(struct agentd *agentd, const char *ns, const char *data, size_t size)
+static void take_head(struct agentd *agentd, const char *subject, const char *ns, const char *data,
+		      size_t size)
 {
 	const char *machine = agentd->config->daemon.machine;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -98,7 +100,7 @@ static void take_head(struct agentd *agentd, const char *ns, const char *data, s
 	if (!data ||
 	    (!memmem(data, size, machine, strlen(machine)) && !kept_knows(agentd->kept, ns)))
 		return;
-	if (codec_parse(&head_schema, data, size, CODEC_LENIENT, (void **)&head, &failure) < 0) {
+	if (head_decode(subject, data, size, &head, &failure) < 0) {
 		log_warning(
 			"cannot decode the head of namespace %s: %s; keeping the probe settings",
 			ns, failure.message);
@@ -124,7 +126,7 @@ static void on_cluster_entry(const char *subject, uint64_t sequence, const char 
 		return;
 	/* A machine that was cut off learns here that its copy of a volume is outdated. */
 	settle_refresh(agentd->settle, ns);
-	take_head(agentd, ns, data, size);
+	take_head(agentd, subject, ns, data, size);
 }
 
 static void on_cluster_settled(const struct watermark *applied, void *userdata)

@@ -12,6 +12,7 @@
 #include <sys/queue.h>
 
 #include "agentd/agentd.h"
+#include "lib/store/head-decode.h"
 
 #define RESEALS_MAX 64 /* requests in progress; each holds a secret of up to 4 MB */
 #define HEAD_USEC (3 * 1000000ULL)
@@ -169,8 +170,7 @@ static enum secret_content classify(const struct reseal *reseal, const struct se
 	if (!only_branches(reseal, original->ns))
 		return SECRET_CERTIFICATE;
 	if (entry)
-		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			    NULL);
+		head_decode(entry->subject, entry->data, entry->size, &head, NULL);
 	return !head || is_for_route(head, original->name, certificate) ? SECRET_WITHHELD
 									: SECRET_CERTIFICATE;
 }

@@ -6,6 +6,7 @@
  * sweep appends one, which fences a late commit. If the record is older than the opening entry, the
  * log is searched for that entry. */
 #include "leased/leased.h"
+#include "lib/store/head-decode.h"
 
 struct attaching {
 	LIST_ENTRY(attaching) entry;
@@ -185,7 +186,7 @@ static void sweep(struct attaching *a)
  * the next entry. */
 static bool take_entry(struct attaching *a, const struct head *head, uint64_t sequence)
 {
-	bool own = head && streq(head->writer, a->deploy);
+	bool own = streq(head->writer, a->deploy);
 
 	if (own && head->open) {
 		a->record->opened = (int64_t)sequence;
@@ -215,20 +216,33 @@ static void entries_gone(struct attaching *a)
 	fail(a, &failure);
 }
 
+/* Leaves the outcome unknown, because the entry may be the deploy's opening entry or its commit. */
+static void fail_undecodable(struct attaching *a, const struct stream_entry *entry)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	failure_set(&failure, FAILURE_UNKNOWN,
+		    "check that all programs of this cluster have the same version",
+		    "cannot resolve the outcome of deploy %s: entry %llu on %s cannot be decoded",
+		    a->deploy, (unsigned long long)entry->sequence, entry->subject);
+	log_warning("%s", failure.message);
+	fail(a, &failure);
+}
+
 static void on_next(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct attaching *a = userdata;
 	_cleanup_(head_freep) struct head *head = NULL;
-	void *decoded = NULL;
 
 	a->reading = NULL;
 	if (failure) {
 		fail(a, failure);
 		return;
 	}
-	if (entry &&
-	    codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &decoded, NULL) == 0)
-		head = decoded;
+	if (entry && head_decode(entry->subject, entry->data, entry->size, &head, NULL) < 0) {
+		fail_undecodable(a, entry);
+		return;
+	}
 	if (entry && !take_entry(a, head, entry->sequence)) {
 		read_next(a);
 	} else if (entry && a->record->opened && !a->found) {

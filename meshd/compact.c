@@ -4,6 +4,7 @@
  * ones, and restores the limit. Every namespace keeps its head and manifest: the last entry of a
  * subject is never dropped, and manifests are kept back to the one that the head refers to. If a
  * compaction is interrupted, bootstrap.c raises the limits again. */
+#include "lib/store/head-decode.h"
 #include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
@@ -381,8 +382,7 @@ static void search(const struct failure *failure, const struct stream_entry *ent
 		return;
 	}
 	/* A rollback also skips an entry that it cannot decode. */
-	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
-				 (void **)&head, NULL) == 0)
+	if (entry && head_decode(entry->subject, entry->data, entry->size, &head, NULL) == 0)
 		account_revisions(compaction->account, head, (int64_t)entry->sequence);
 	next = account_unread(compaction->account);
 	if (next)

@@ -33,7 +33,11 @@ static const struct timetable_row *find(struct task *task, const char *verb)
 	const struct schedule_record *schedule = timetable_schedule(row);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (!schedule)
+	if (!schedule && task->timerd->timetable.errors.count)
+		failure_set(&failure, FAILURE_NOT_READY, NEXT_LIST,
+			    "cannot %s schedule %s: it may be in an entry that cannot be decoded",
+			    verb, ref->name);
+	else if (!schedule)
 		failure_set(&failure, FAILURE_NOT_FOUND, NEXT_LIST,
 			    "cannot %s schedule %s: it does not exist", verb, ref->name);
 	else if (authorise(task->timerd, ref->operator_, verb, schedule, &failure) == 0)

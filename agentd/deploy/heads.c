@@ -2,6 +2,7 @@
  * numbered, so that a caller can wait for a read that began after its request. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
+#include "lib/store/head-decode.h"
 
 struct heads {
 	struct agentd *agentd;
@@ -56,8 +57,7 @@ static int take(struct head_seen *seen, const struct stream_entry *entry, struct
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	struct head *head = NULL;
 
-	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
-				 (void **)&head, &why) < 0) {
+	if (entry && head_decode(entry->subject, entry->data, entry->size, &head, &why) < 0) {
 		failure_set(failure, FAILURE_FAILED,
 			    "run the same version of leased and agentd, then " NEXT_DEPLOY,
 			    "cannot decode entry %llu on %s: %s%s%s",

@@ -1,6 +1,7 @@
 /* Filter view (pure): extracts all machines' containers and their services' access rules from the
  * store's entries. */
 #include "agentd/network/network.h"
+#include "lib/store/head-decode.h"
 
 #define LONG_LIST 8 /* instances */
 
@@ -86,11 +87,11 @@ static int take_member(struct filter_view *view, const char *data, size_t size)
 	return 0;
 }
 
-static struct filter_entry *decode_head(const char *data, size_t size)
+static struct filter_entry *decode_head(const char *subject, const char *data, size_t size)
 {
-	_cleanup_(head_freep) struct head *head = decode(&head_schema, data, size);
+	_cleanup_(head_freep) struct head *head = NULL;
 
-	return head ? entry_of_head(head) : NULL;
+	return head_decode(subject, data, size, &head, NULL) < 0 ? NULL : entry_of_head(head);
 }
 
 static struct filter_entry *decode_facts(const struct filter_entry *before, const char *data,
@@ -118,7 +119,7 @@ int filter_view_take(struct filter_view *view, const char *subject, const char *
 	if (subject_match(SUBJECT_MEMBER, subject, NULL, NULL))
 		return take_member(view, data, size);
 	entry = subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL)
-			? decode_head(data, size)
+			? decode_head(subject, data, size)
 			: decode_facts(map_get(&view->entries, subject), data, size);
 	if (!entry)
 		return -EBADMSG;

@@ -2,6 +2,7 @@
  * after the request arrived, has no use for that copy, and the copy is the one that was shown. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
+#include "lib/store/head-decode.h"
 
 struct remover {
 	LIST_ENTRY(remover) entry;
@@ -186,8 +187,7 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 
 	remover->request = NULL;
 	if (!failure && entry &&
-	    codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			&why) < 0)
+	    head_decode(entry->subject, entry->data, entry->size, &head, &why) < 0)
 		failure = &why;
 	if (failure)
 		bus_call_failf(remover->call, (enum failure_code)failure->code, NEXT_STATUS,

@@ -5,6 +5,7 @@
  * it was written. Of two conflicting new claims, the one with the lower sequence wins. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/store/head-decode.h"
 #include "lib/store/streams.h"
 
 enum claiming_state { CLAIMING_READ, CLAIMING_WRITE, CLAIMING_VERIFY };
@@ -78,11 +79,12 @@ static void take_entry(struct claiming *claiming, const struct store_entry *entr
 	size_t n;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, &ns, NULL)) {
-		if (codec_parse(&head_schema, entry->text, entry->size, CODEC_LENIENT, &object,
-				NULL) < 0)
+		struct head *head = NULL;
+
+		if (head_decode(entry->subject, entry->text, entry->size, &head, NULL) < 0)
 			strv_push(&claiming->unreadable, steal(ns));
 		else
-			*array_add(claiming->heads, claiming->n_heads) = object;
+			*array_add(claiming->heads, claiming->n_heads) = head;
 	} else if (subject_match(SUBJECT_ROUTE, entry->subject, NULL, NULL) &&
 		   codec_parse(&route_claim_schema, entry->text, entry->size, CODEC_LENIENT,
 			       &object, NULL) == 0) {

@@ -1,5 +1,6 @@
 /* Tracks a rollout's reads and compare-and-set writes. */
 #include "leased/rollout/rollout.h"
+#include "lib/store/head-decode.h"
 
 void read_clear(struct store_read *read)
 {
@@ -89,9 +90,9 @@ void rollout_append_head(struct rollout *rollout, const struct head *head, bool 
 struct head *entry_head(const struct store_entry *entry, struct failure *failure)
 {
 	_cleanup_(failure_clear) struct failure broken = FAILURE_INIT;
-	void *head = NULL;
+	struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->text, entry->size, CODEC_LENIENT, &head, &broken) < 0)
+	if (head_decode(entry->subject, entry->text, entry->size, &head, &broken) < 0)
 		failure_set(failure, FAILURE_BUG,
 			    "check that all programs of this cluster have the same version",
 			    "cannot decode entry %llu on %s: %s%s%s",

@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/model/namespace/namespace.h"
 #include "lib/store/bucket.h"
+#include "lib/store/head-decode.h"
 #include "lib/store/lease.h"
 
 struct lease_breaking {
@@ -92,8 +93,7 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 	}
 	/* A head that cannot be decoded makes the next deploy fail, regardless of the lease's
 	 * epoch. */
-	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
-				 (void **)&head, NULL) == 0)
+	if (entry && head_decode(entry->subject, entry->data, entry->size, &head, NULL) == 0)
 		breaking->lease->epoch = MAX2(head->epoch, head->open ? head->open->epoch : 0) + 1;
 	write_free(breaking);
 }

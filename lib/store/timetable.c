@@ -2,6 +2,7 @@
 #include "lib/store/timetable.h"
 
 #include "lib/base/str.h"
+#include "lib/store/head-decode.h"
 
 static struct timetable_row *row_of(struct timetable *timetable, const char *name)
 {
@@ -83,8 +84,8 @@ static void *decode(struct timetable *timetable, const struct codec_schema *sche
 	void *object = NULL;
 
 	free(map_remove(&timetable->errors, entry->subject));
-	if (entry->data &&
-	    codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &failure) < 0)
+	if (entry->data && head_decode_or_parse(schema, entry->subject, entry->data, entry->size,
+						&object, &failure) < 0)
 		map_put(&timetable->errors, entry->subject, steal(failure.message));
 	return object;
 }

@@ -9,6 +9,7 @@
 #include "lib/model/gateway/trust.h"
 #include "lib/model/manifest/policy.h"
 #include "lib/model/namespace/instance.h"
+#include "lib/store/head-decode.h"
 
 struct kind {
 	enum subject_id subject;
@@ -122,8 +123,8 @@ static int decode(const struct location *at, const struct view_change *change, v
 	if (at->kind->subject == SUBJECT_INSTANCES)
 		return instances_parse(change->data, change->size, object_of(at->map, at->key),
 				       (struct instances **)ret, failure);
-	return codec_parse(at->kind->schema, change->data, change->size, CODEC_LENIENT, ret,
-			   failure);
+	return head_decode_or_parse(at->kind->schema, change->subject, change->data, change->size,
+				    ret, failure);
 }
 
 /* Decodes an entry and stores it in `map`, which is either the subject's map or `waiting`. */

@@ -1,6 +1,7 @@
 /* Refuses a new machine that lacks a feature which a committed revision uses. Its gateway and its
  * agentd would ignore that part of the revision. */
 #include "lib/model/gateway/trust.h"
+#include "lib/store/head-decode.h"
 #include "meshd/join/join.h"
 
 struct eligibility {
@@ -35,7 +36,7 @@ static void require(struct eligibility *eligibility, char *const *features, cons
 			eligibility->request->name, missing[0], user);
 }
 
-/* An entry that cannot be decoded is served by no machine, so it does not prevent a join. */
+/* An entry that cannot be decoded does not prevent a join, because a join removes nothing. */
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	_cleanup_(route_trust_freep) struct route_trust *trust = NULL;
@@ -48,8 +49,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		    strv_count(trust->networks))
 			require(userdata, (char *[]){ (char *)feature_name(FEATURE_EDGE), NULL },
 				TRUST_USER);
-	} else if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
-			       (void **)&head, NULL) == 0) {
+	} else if (head_decode(entry->subject, entry->data, entry->size, &head, NULL) == 0) {
 		user = xasprintf("namespace %s", head->ns);
 		require(userdata, head->features, user);
 	}

@@ -1,5 +1,6 @@
 /* Decides whether a machine or a region may be changed, and builds its next record (pure). */
 #include "lib/model/rules/domain.h"
+#include "lib/store/head-decode.h"
 #include "meshd/members/members.h"
 
 #include <ctype.h>
@@ -72,9 +73,10 @@ void membership_take(struct membership *membership, const struct stream_entry *e
 		if (object)
 			take_region(membership, object, entry->sequence);
 	} else if (subject_match(SUBJECT_NAMESPACE, entry->subject, &name, NULL)) {
-		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &object,
-			    &failure);
-		take_head(membership, name, object);
+		struct head *head = NULL;
+
+		head_decode(entry->subject, entry->data, entry->size, &head, &failure);
+		take_head(membership, name, head);
 	}
 }
 

@@ -3,6 +3,7 @@
  * The sizes come from consumers that deliver only headers, so no payload crosses the bus; only the
  * last heads and route claims are read in full. Results are not cached, but concurrent requests
  * share one measurement. A brief answer has only the streams, and needs no such consumer. */
+#include "lib/store/head-decode.h"
 #include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
@@ -82,12 +83,12 @@ static void on_content(const struct stream_entry *entry, void *userdata)
 	void *object = NULL;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
-		if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &object,
-				&why) == 0) {
-			account_head(account, object);
-			account_revisions(account, object, (int64_t)entry->sequence);
+		_cleanup_(head_freep) struct head *head = NULL;
+
+		if (head_decode(entry->subject, entry->data, entry->size, &head, &why) == 0) {
+			account_head(account, head);
+			account_revisions(account, head, (int64_t)entry->sequence);
 		}
-		codec_destroy(&head_schema, object);
 	} else if (codec_parse(&route_claim_schema, entry->data, entry->size, CODEC_LENIENT,
 			       &object, &why) == 0) {
 		account_claim(account, entry->subject, ((const struct route_claim *)object)->ns);

@@ -1,4 +1,5 @@
 /* Runs the session's loop until an answer has arrived. */
+#include "lib/store/head-decode.h"
 #include "lib/store/streams.h"
 #include "ployzctl/core/core.h"
 
@@ -212,8 +213,8 @@ int await_decode(const struct machine_answer *answer, const struct codec_schema 
 		failure_move(failure, &why);
 		r = -EREMOTEIO;
 	}
-	if (entry &&
-	    codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &why) < 0) {
+	if (entry && head_decode_or_parse(schema, entry->subject, entry->data, entry->size, &object,
+					  &why) < 0) {
 		failure_set(failure, FAILURE_REFUSED,
 			    "repeat the command with a newer version of ployzctl",
 			    "cannot decode entry %llu on %s: %s %s",

@@ -322,6 +322,7 @@ struct snapshot {
 	struct watermark applied;    /* the generation is 0 if the mirror does not record one */
 	bool mirror;		     /* read from the machine's local mirror */
 	char **errors;		     /* entries that cannot be decoded */
+	char **undecodable;	     /* namespaces with such a head; they are not in `heads` */
 	struct snapshot_head *heads; /* sorted by name */
 	size_t n_heads;
 	struct member **members; /* sorted by name */
@@ -398,6 +399,13 @@ int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
 void namespace_unknown(const char *ns, struct failure *ret);
 /* Prints that error, and returns the exit code. */
 int namespace_report(const char *ns);
+/* Sets the failure for a namespace whose head cannot be decoded, and returns -EBADMSG. */
+int namespace_undecodable(const char *ns, struct failure *ret);
+/* Sets the failure for a namespace without a head in the snapshot: it does not exist, or its head
+ * cannot be decoded. */
+void namespace_missing(const struct snapshot *snapshot, const char *ns, struct failure *ret);
+/* Prints that failure, and returns its exit code. */
+int namespace_report_missing(const struct snapshot *snapshot, const char *ns);
 /* Fails with that error if the store has no entry for the namespace. A store that does not answer
  * is no failure, because the caller's next request reports that. Returns like await_answer(). */
 int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure);

@@ -15,6 +15,29 @@ int namespace_report(const char *ns)
 	return session_report(&failure);
 }
 
+int namespace_undecodable(const char *ns, struct failure *ret)
+{
+	failure_set(ret, FAILURE_NOT_READY, "repeat the command with a newer version of ployzctl",
+		    "cannot read namespace %s: its last entry cannot be decoded", ns);
+	return -EBADMSG;
+}
+
+void namespace_missing(const struct snapshot *snapshot, const char *ns, struct failure *ret)
+{
+	if (strv_contains(snapshot->undecodable, ns))
+		namespace_undecodable(ns, ret);
+	else
+		namespace_unknown(ns, ret);
+}
+
+int namespace_report_missing(const struct snapshot *snapshot, const char *ns)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	namespace_missing(snapshot, ns, &failure);
+	return session_report(&failure);
+}
+
 int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);

@@ -2,6 +2,7 @@
  * the local mirrors. */
 #include "lib/model/cluster/alert.h"
 #include "lib/model/gateway/trust.h"
+#include "lib/store/head-decode.h"
 #include "ployzctl/core/core.h"
 
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
@@ -10,7 +11,8 @@ void *snapshot_decode(const struct codec_schema *schema, const struct stream_ent
 	void *object = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &failure) < 0)
+	if (head_decode_or_parse(schema, entry->subject, entry->data, entry->size, &object,
+				 &failure) < 0)
 		strv_push(errors, xasprintf("cannot decode entry %llu on %s: %s%s%s",
 					    (unsigned long long)entry->sequence, entry->subject,
 					    failure.path ? failure.path : "",
@@ -54,15 +56,18 @@ static void take_entry(const struct stream_entry *entry, void *target)
 {
 	const struct snapshot_reading *reading = target;
 	struct snapshot *snapshot = reading->snapshot;
+	_cleanup_free_ char *ns = NULL;
 	void *object;
 
 	if (reading->tap && reading->tap->take)
 		reading->tap->take(entry, reading->tap->target);
-	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
+	if (subject_match(SUBJECT_NAMESPACE, entry->subject, &ns, NULL)) {
 		object = snapshot_decode(&head_schema, entry, &snapshot->errors);
 		if (object)
 			*array_add(snapshot->heads, snapshot->n_heads) =
 				(struct snapshot_head){ object, entry->sequence, entry->time_usec };
+		else
+			strv_push(&snapshot->undecodable, steal(ns));
 	} else if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL)) {
 		take_member(snapshot, entry);
 	} else if (subject_match(SUBJECT_ALERT, entry->subject, NULL, NULL)) {
@@ -150,6 +155,7 @@ void snapshot_clear(struct snapshot *snapshot)
 	free(snapshot->machine_facts);
 	free(snapshot->instances);
 	strv_free(snapshot->errors);
+	strv_free(snapshot->undecodable);
 	*snapshot = (struct snapshot){ 0 };
 }
 

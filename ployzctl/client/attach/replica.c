@@ -25,6 +25,8 @@ static int read_head(struct ployzctl *ctl, struct replica *replica, struct failu
 		r = snapshot_read(ctl, &snapshot, failure);
 		if (r < 0)
 			return r;
+		if (strv_contains(snapshot->undecodable, replica->target.ns))
+			return namespace_undecodable(replica->target.ns, failure);
 		at = snapshot_head(snapshot, replica->target.ns);
 		head = at ? codec_copy(&head_schema, at->head) : NULL;
 	}

@@ -30,7 +30,7 @@ int filling_redeploy(struct filling *filling, const struct inventory *inventory,
 	struct deploy_task *task = &filling->task;
 	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
 	int code = at ? filling_release(task->ctl, at->head, what, &filling->release)
-		      : namespace_report(ns);
+		      : namespace_report_missing(inventory->snapshot, ns);
 
 	if (code)
 		return code;

@@ -148,6 +148,8 @@ int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
 		r = snapshot_read(ctl, &ret->owned, failure);
 		ret->snapshot = ret->owned;
 	}
+	if (r == 0 && ns && strv_contains(ret->snapshot->undecodable, ns))
+		return namespace_undecodable(ns, failure);
 	if (r == 0)
 		r = list_members(ctl, &list, ret);
 	if (r < 0)

@@ -83,6 +83,9 @@ static void add_copy(struct inventory *inventory, const char *machine,
 
 	if (record && record->generation == copy->generation)
 		return;
+	/* Leaves out the copies of an undecodable head, because they would count as unrecorded. */
+	if (strv_contains(inventory->snapshot->undecodable, copy->ns))
+		return;
 	*array_add(inventory->items, inventory->n_items) = (struct inventory_item){
 		.ns = copy->ns,
 		.volume = copy->volume,

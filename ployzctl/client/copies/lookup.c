@@ -63,7 +63,7 @@ int lookup_check_namespace(const struct inventory *inventory, const char *ns)
 	if (!ns || inventory->n_items || snapshot_head(inventory->snapshot, ns))
 		return 0;
 	lookup_report_silent(inventory, NULL, NEXT_STATUS);
-	return namespace_report(ns);
+	return namespace_report_missing(inventory->snapshot, ns);
 }
 
 int lookup_not_found(const struct inventory *inventory, const char *ns, const char *volume,

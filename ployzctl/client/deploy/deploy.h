@@ -238,6 +238,7 @@ struct revision_list {
 	} *rows;
 	size_t count;
 	bool exists;	   /* the namespace has a log entry, possibly without a revision */
+	bool undecodable;  /* one of its entries cannot be decoded */
 	char *branched_at; /* from the lineage in its last entry, or NULL */
 };
 void revision_list_add(struct revision_list *list, const struct head *head);

@@ -1,4 +1,5 @@
 /* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
+#include "lib/store/head-decode.h"
 #include "ployzctl/client/deploy/brief.h"
 
 #define TICK_USEC 1000000ull /* redraw interval of the animated display */
@@ -164,8 +165,7 @@ static void on_log_entry(const struct stream_entry *entry, void *userdata)
 	struct follow *f = userdata;
 	_cleanup_(head_freep) struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			NULL) < 0) {
+	if (head_decode(entry->subject, entry->data, entry->size, &head, NULL) < 0) {
 		f->log_failed = true;
 		return;
 	}

@@ -23,7 +23,7 @@ int ns_gather(struct ployzctl *ctl, const char *ns, struct ns_view *ret, struct 
 	if (r < 0)
 		return r;
 	if (ns && !snapshot_head(ret->snapshot, ns)) {
-		namespace_unknown(ns, failure);
+		namespace_missing(ret->snapshot, ns, failure);
 		return -ENOENT;
 	}
 	ret->workload = (struct workload){
@@ -78,6 +78,7 @@ static void take_entry(const struct stream_entry *entry, void *target)
 	_cleanup_(head_freep) struct head *head = revision_head(entry);
 	struct ns_revision *item = NULL;
 
+	history->kept.undecodable |= !head;
 	if (!head)
 		return;
 	revision_list_add(&history->kept, head);
@@ -134,6 +135,8 @@ int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *r
 
 	if (r < 0)
 		return r;
+	if (!ret->kept.exists && ret->kept.undecodable)
+		return namespace_undecodable(ns, failure);
 	if (!ret->kept.exists) {
 		namespace_unknown(ns, failure);
 		return -ENOENT;

@@ -1,4 +1,5 @@
 /* Reads a namespace's revisions from its log entries, and their releases from PLOYZ_MANIFESTS. */
+#include "lib/store/head-decode.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 /* --- the list (pure) */
@@ -87,6 +88,10 @@ static bool precedes_deploys(const struct revision_row *row)
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
 					      int64_t wanted, struct failure *failure)
 {
+	if (!list->count && list->undecodable) {
+		namespace_undecodable(ns, failure);
+		return NULL;
+	}
 	if (!list->exists) {
 		namespace_unknown(ns, failure);
 		return NULL;
@@ -113,21 +118,24 @@ const struct revision_row *revision_list_find(const struct revision_list *list, 
 
 struct head *revision_head(const struct stream_entry *entry)
 {
-	void *head = NULL;
+	struct head *head = NULL;
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &head, NULL) < 0)
+	if (head_decode(entry->subject, entry->data, entry->size, &head, NULL) < 0)
 		session_refuse(FAILURE_INVALID, "skipping the entry",
 			       "cannot decode entry %llu on %s: not a valid head",
 			       (unsigned long long)entry->sequence, entry->subject);
 	return head;
 }
 
-static void take_head(const struct stream_entry *entry, void *list)
+static void take_head(const struct stream_entry *entry, void *target)
 {
+	struct revision_list *list = target;
 	_cleanup_(head_freep) struct head *head = revision_head(entry);
 
 	if (head)
 		revision_list_add(list, head);
+	else
+		list->undecodable = true;
 }
 
 static int find_revision(const struct revision_list *list, const char *ns, int64_t wanted,

@@ -170,6 +170,9 @@ int secret_input_send(const struct secret_input *set, struct secret_stored **ret
 	if (secrets_read(ctl, set->ns, set->name, &before, &failure) < 0 ||
 	    snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
+	/* Refuses without the head, because the new version could displace the one that runs. */
+	if (strv_contains(snapshot->undecodable, set->ns))
+		return namespace_report_missing(snapshot, set->ns);
 	stored = before.count ? before.items[0] : NULL;
 	version = stored ? stored->last + 1 : 1;
 	at = snapshot_head(snapshot, set->ns);

@@ -1,6 +1,7 @@
 /* Plans, submits and follows the deploys of a drain or rebalance, several namespaces at a time.
  * The failure of one namespace does not end the session. */
 #include "lib/model/manifest/privileges.h"
+#include "lib/store/head-decode.h"
 #include "ployzctl/cluster/machines/drain.h"
 #include "ployzctl/core/older.h"
 
@@ -29,8 +30,7 @@ int drain_heads_read(struct ployzctl *ctl, struct map *ret, struct failure *fail
 	for (size_t i = 0; i < list.count; i++) {
 		struct head *head = NULL;
 
-		if (codec_decode_new(&head_schema, list.items[i].value, CODEC_LENIENT,
-				     (void **)&head, NULL) < 0)
+		if (head_decode_json(list.items[i].subject, list.items[i].value, &head, NULL) < 0)
 			r = failure_set(failure, FAILURE_INVALID,
 					"repeat the command with a newer version of ployzctl",
 					"cannot decode the last entry on %s: not a valid head",
@@ -219,7 +219,8 @@ static void *take_entry(struct drain_job *job, const struct failure *failure,
 
 	job->request = NULL;
 	if (!failure && entry &&
-	    codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, NULL) >= 0)
+	    head_decode_or_parse(schema, entry->subject, entry->data, entry->size, &object, NULL) >=
+		    0)
 		return object;
 	failure_set(&job->failure, FAILURE_FAILED,
 		    entry ? "use a newer version of ployzctl" : "deploy the namespace's manifest",

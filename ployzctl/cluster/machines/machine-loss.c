@@ -1,5 +1,6 @@
 /* Keeps `ployzctl machine rm` from giving up a volume, a snapshot or a standby without naming it.
  */
+#include "lib/store/head-decode.h"
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/cluster/machines/machines.h"
@@ -30,17 +31,19 @@ void machine_loss_clear(struct machine_loss *loss)
 
 static void add_record(struct snapshot *snapshot, const struct backup_record *record)
 {
-	bool is_head = subject_match(SUBJECT_NAMESPACE, record->subject, NULL, NULL);
-	void *object = NULL;
+	struct head *head = NULL;
+	void *member = NULL;
 
-	codec_decode_new(is_head ? &head_schema : &member_schema, record->value, CODEC_LENIENT,
-			 &object, NULL);
-	if (object && is_head)
+	if (!subject_match(SUBJECT_NAMESPACE, record->subject, NULL, NULL)) {
+		if (codec_decode_new(&member_schema, record->value, CODEC_LENIENT, &member, NULL) ==
+		    0)
+			*array_add(snapshot->members, snapshot->n_members) = member;
+		return;
+	}
+	if (head_decode_json(record->subject, record->value, &head, NULL) == 0)
 		*array_add(snapshot->heads, snapshot->n_heads) =
-			(struct snapshot_head){ .head = object };
-	else if (object)
-		*array_add(snapshot->members, snapshot->n_members) = object;
-	else if (is_head)
+			(struct snapshot_head){ .head = head };
+	else
 		session_refuse(FAILURE_INVALID, "the machine may hold some of them",
 			       "cannot list the volumes in %s: the entry cannot be decoded",
 			       record->subject);

@@ -1,5 +1,6 @@
 /* `ployzctl offsite backup`: saves the namespaces, then the log and the catalogue, and then removes
  * the backups that are no longer kept. */
+#include "lib/store/head-decode.h"
 #include "ployzctl/data/offsite/save.h"
 
 #define RECIPIENT_LOG "backup" /* as record_list_seal() names it */
@@ -160,11 +161,12 @@ static int save_namespaces(struct run *run, struct failure *failure)
 				    &list, failure);
 
 	for (size_t i = 0; i < list.count; i++) {
-		_cleanup_(head_freep) struct head *head =
-			record_decode(&list.items[i], SUBJECT_NAMESPACE);
+		_cleanup_(head_freep) struct head *head = NULL;
 		char *ns = NULL;
 
-		if ((!head || head->n_services || head->n_volumes) &&
+		if ((head_decode_json(list.items[i].subject, list.items[i].value, &head, NULL) <
+			     0 ||
+		     head->n_services || head->n_volumes) &&
 		    subject_match(SUBJECT_NAMESPACE, list.items[i].subject, &ns, NULL))
 			strv_push(&names, ns);
 	}

@@ -209,6 +209,8 @@ int import_secrets(const struct importing *importing, const char *ns, struct man
 	_cleanup_(release_freep) struct release *running = NULL;
 	int code = 0;
 
+	if (strv_contains(importing->snapshot->undecodable, ns))
+		return namespace_report_missing(importing->snapshot, ns);
 	read_saved(importing->catalogue, ns, &saved);
 	if (secrets_read(importing->ctl, ns, NULL, &current, &failure) < 0 ||
 	    (runs && secrets_running_release(importing->ctl, last->head, &running, &failure) < 0))

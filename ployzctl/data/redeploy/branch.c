@@ -134,7 +134,9 @@ static int check_namespaces(struct branch *branch)
 	_cleanup_free_ char *hint = NULL;
 
 	if (!source)
-		return namespace_report(branch->source);
+		return namespace_report_missing(branch->inventory.snapshot, branch->source);
+	if (strv_contains(branch->inventory.snapshot->undecodable, branch->ns))
+		return namespace_report_missing(branch->inventory.snapshot, branch->ns);
 	branch->head = source->head;
 	if (taken && !head_is_empty(taken->head)) {
 		hint = taken == source

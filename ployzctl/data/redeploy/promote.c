@@ -55,7 +55,7 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 	const struct snapshot_head *at = code ? NULL : snapshot_head(inventory.snapshot, ns);
 
 	if (!at)
-		return code ? code : namespace_report(ns);
+		return code ? code : namespace_report_missing(inventory.snapshot, ns);
 	if (!at->head->lineage || !streq(at->head->lineage->source, source))
 		return session_refuse(
 			FAILURE_REFUSED, "run `ployzctl ns ls` to see the source of each branch",

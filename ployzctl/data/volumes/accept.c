@@ -73,7 +73,7 @@ static int survey(struct acceptance *acceptance)
 	if (code)
 		return code;
 	if (!snapshot_head(inventory->snapshot, acceptance->ns))
-		return namespace_report(acceptance->ns);
+		return namespace_report_missing(inventory->snapshot, acceptance->ns);
 	if (acceptance->volume && !inventory_record(inventory, acceptance->volume))
 		return lookup_not_found(inventory, acceptance->ns, acceptance->volume, NULL);
 	if (schedules_read_offsite(acceptance->ctl, &acceptance->offsite, &failure) < 0)

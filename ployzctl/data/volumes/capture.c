@@ -73,7 +73,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 	int code = 0;
 
 	if (!at)
-		return namespace_report(ns);
+		return namespace_report_missing(inventory->snapshot, ns);
 	if (all)
 		wanted.volumes = all;
 	if (!wanted.volumes)
@@ -197,7 +197,7 @@ static int take_standbys(struct ployzctl *ctl, const char *ns, char *volume,
 		return first;
 	at = snapshot_head(inventory.snapshot, ns);
 	if (!at)
-		return namespace_report(ns);
+		return namespace_report_missing(inventory.snapshot, ns);
 	/* The open deploy may be moving the volumes. */
 	waiting->repeat = at->head->open && waiting_await(ctl, waiting, ns) > 0;
 	if (waiting->repeat || ctl->ended)

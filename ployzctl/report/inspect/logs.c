@@ -249,7 +249,7 @@ static int find_outputs(struct logs *logs)
 	if (snapshot_read(query->ctl, &query->snapshot, &failure) < 0)
 		return await_report(query->ctl, &failure);
 	if (logs->project && !snapshot_head(query->snapshot, logs->project))
-		return namespace_report(logs->project);
+		return namespace_report_missing(query->snapshot, logs->project);
 	if (!query->options.deploy) {
 		gather_known(query->snapshot, &logs->known);
 		return query->options.previous ? find_previous(logs) : find_named(logs);
@@ -268,6 +268,8 @@ static int check_replica(const struct snapshot *snapshot, const struct logs_outp
 
 	if (output->printed || !target_has_slot(&output->target))
 		return 0;
+	if (strv_contains(snapshot->undecodable, output->target.ns))
+		return namespace_undecodable(output->target.ns, failure);
 	return target_check(&output->target, at ? at->head : NULL, failure);
 }
 

@@ -133,7 +133,7 @@ int ps_gather(struct ployzctl *ctl, const char *ns, struct ps_listing *ret, stru
 		add_response(ret, &ret->workload.responses[i]);
 	each_slot(ret, add_unlisted);
 	if (ns && !ret->n_rows && !snapshot_head(ret->snapshot, ns)) {
-		namespace_unknown(ns, failure);
+		namespace_missing(ret->snapshot, ns, failure);
 		return -ENOENT;
 	}
 	if (ret->n_rows)

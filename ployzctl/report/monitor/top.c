@@ -251,7 +251,7 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ns && !snapshot_head(snapshot, ns))
-		return namespace_report(ns);
+		return namespace_report_missing(snapshot, ns);
 	if (ns && target_check(&target, snapshot_head(snapshot, ns)->head, &failure) < 0)
 		return session_report(&failure);
 	if (ns)

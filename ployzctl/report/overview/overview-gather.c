@@ -131,7 +131,7 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	if (r < 0)
 		return r;
 	if (ns && !exists(&status, ns)) {
-		namespace_unknown(ns, failure);
+		namespace_missing(status.snapshot, ns, failure);
 		return -ENOENT;
 	}
 	inventory.snapshot = status.snapshot;

@@ -122,7 +122,7 @@ static int gather_traffic(struct ployzctl *ctl, char *const *arguments, json_t *
 		return r;
 	at = snapshot_head(snapshot, arguments[0]);
 	if (!at) {
-		namespace_unknown(arguments[0], failure);
+		namespace_missing(snapshot, arguments[0], failure);
 		return -ENOENT;
 	}
 	r = traffic_read(ctl, snapshot, &request, USAGE_USEC, &answers, failure);
