@@ -19,6 +19,7 @@ struct run {
 	enum ran_state state;
 	int64_t exit_code;
 	char *reason;
+	char *hint;	    /* the next step with which `reason` ends, or NULL */
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	struct volume_check *volumes;
 	struct ownership *ownership; /* kept even after the ownership change has finished */
@@ -89,6 +90,7 @@ static void run_free(void *p)
 	free(run->container);
 	release_address(run);
 	free(run->reason);
+	free(run->hint);
 	free(run);
 }
 
@@ -446,11 +448,13 @@ static bool is_only_command(struct run *run)
 	conflicts_describe(command->ns, command->epoch, run->order->service, VOLUME_SET(run->order),
 			   &writer);
 	other = writers_command(run->runs->agentd, &writer, command->deploy, &volume);
-	if (other)
-		end(run, RAN_FAILED, -1,
-		    xasprintf("the earlier command %s can still write to volume %s; " NEXT_DEPLOY,
-			      other, volume));
-	return !other;
+	if (!other)
+		return true;
+	run->hint = xstrdup(NEXT_DEPLOY);
+	end(run, RAN_FAILED, -1,
+	    xasprintf("the earlier command %s can still write to volume %s; %s", other, volume,
+		      run->hint));
+	return false;
 }
 
 /* Returns false after ending the run. */
@@ -526,10 +530,10 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 	}
 	container_read(answer->json, agentd->config->network, &seen);
 	if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine)) {
+		run->hint = xstrdup("remove or rename it, then " NEXT_DEPLOY);
 		end(run, RAN_FAILED, -1,
-		    xasprintf("a container that agentd did not create is already named %s; remove "
-			      "or rename it, then " NEXT_DEPLOY,
-			      run->name));
+		    xasprintf("a container that agentd did not create is already named %s; %s",
+			      run->name, run->hint));
 	} else {
 		run->container = xstrdup(seen.id);
 		records_created(agentd->records, run->name, seen.id);
@@ -615,6 +619,7 @@ static void on_volumes(enum volume_verdict verdict, const char *reason, void *us
 {
 	struct run *run = userdata;
 
+	run->hint = volume_check_hint(run->volumes);
 	volume_check_free(steal(run->volumes));
 	if (verdict == VOLUMES_THERE)
 		create(run);
@@ -679,6 +684,7 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 	ret->state = run->state;
 	ret->exit_code = run->exit_code;
 	ret->reason = xstrdup(run->reason);
+	ret->hint = xstrdup(run->hint ?: engine_disk_hint(run->reason));
 }
 
 /* --- cancellation */

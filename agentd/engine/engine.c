@@ -82,10 +82,15 @@ char *engine_disk_message(const struct engine *engine, char *message)
 
 	if (!strstr(text, "no space left on device"))
 		return steal(text);
-	return xasprintf("the container engine's disk on machine %s is full (%s): %s; free up "
-			 "space on that disk, then " NEXT_DEPLOY,
-			 engine->agentd->config->daemon.machine,
-			 engine->root ? engine->root : engine->socket, text);
+	return xasprintf(
+		"the container engine's disk on machine %s is full (%s): %s; " NEXT_FREE_SPACE,
+		engine->agentd->config->daemon.machine,
+		engine->root ? engine->root : engine->socket, text);
+}
+
+const char *engine_disk_hint(const char *reason)
+{
+	return reason && strcasestr(reason, strerror(ENOSPC)) ? NEXT_FREE_SPACE : NULL;
 }
 
 /* Adds the next step to Docker's or Podman's message about a missing host path. */

@@ -138,6 +138,10 @@ bool engine_is_returning(const struct engine *engine);
 /* Takes ownership of `message`, an engine error. If the error is a full disk, adds the machine's
  * name and a hint. The caller owns the result. */
 char *engine_disk_message(const struct engine *engine, char *message);
+#define NEXT_FREE_SPACE "free up space on that disk, then " NEXT_DEPLOY
+/* Returns that step if the reason (may be NULL) quotes ENOSPC from the engine or libc, or else
+ * NULL. */
+const char *engine_disk_hint(const char *reason);
 /* Sends a ping, or increments `unanswered_polls` if the previous ping is still pending. */
 void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);

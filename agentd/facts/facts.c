@@ -217,15 +217,20 @@ void facts_touch(struct facts *facts, const struct instance *instance)
 void facts_state(struct facts *facts, struct instance *instance, enum instance_state state,
 		 const char *reason, const char *subscriber)
 {
+	facts_explain(facts, instance, state, (struct instance_reason){ .text = reason },
+		      subscriber);
+}
+
+void facts_explain(struct facts *facts, struct instance *instance, enum instance_state state,
+		   struct instance_reason reason, const char *subscriber)
+{
 	struct fact_list *list = list_of(facts, instance->ns);
 	struct report *report;
-	char *why = xstrdup(reason);
 
 	instance->state = (int)state;
 	instance->unhealthy = false;
 	instance->returning &= state == INSTANCE_UNREADY;
-	free(instance->reason);
-	instance->reason = why;
+	instance_set_reason(instance, reason);
 	free(instance->since);
 	instance->since = time_format(time_now_usec());
 	facts_touch(facts, instance);

@@ -145,6 +145,9 @@ void facts_touch(struct facts *facts, const struct instance *instance);
  * progress to the deploy `subscriber` (may be NULL). */
 void facts_state(struct facts *facts, struct instance *instance, enum instance_state state,
 		 const char *reason, const char *subscriber);
+/* The same for a reason with a cause or a hint. */
+void facts_explain(struct facts *facts, struct instance *instance, enum instance_state state,
+		   struct instance_reason reason, const char *subscriber);
 /* Removes the namespace's instances that are in a terminal state and not in `controls`. */
 void facts_forget(struct facts *facts, const char *ns, const struct map *controls);
 /* Records the store's generation. If it has increased, all facts are sent again, because the new

@@ -73,6 +73,7 @@ static void answer_job(const struct image_job *job, struct agent_prepared *ret)
 	ret->digest = xstrdup(job->digest);
 	ret->reference = xstrdup(job->reference);
 	ret->reason = xstrdup(job->reason);
+	ret->hint = xstrdup(engine_disk_hint(job->reason));
 	ret->seen = codec_copy(&image_seen_schema, job->seen);
 	sum(job, &ret->done_bytes, &ret->total_bytes);
 }

@@ -190,7 +190,7 @@ bool control_bar_start(struct control *control)
 	const struct volume_copy *copy =
 		mounts_barring(control->agentd, control->mounts,
 			       control_is_deploying(control) ? control->fact->deploy : NULL);
-	_cleanup_free_ char *reason = NULL;
+	_cleanup_free_ char *reason = NULL, *hint = NULL;
 
 	control->verified |= control->order && control_is_deploying(control);
 	if (!copy || !settling_is_final(copy))
@@ -199,8 +199,9 @@ bool control_bar_start(struct control *control)
 		       (!control->verified &&
 			marks_any(control->agentd, MARK_GUARDED, control->mounts));
 	reason = mounts_reason(control->agentd, copy);
+	hint = mounts_hint(copy);
 	control->start_wanted = false;
-	control_event(control, EVENT_REFUSED, reason);
+	control_explain(control, EVENT_REFUSED, (struct instance_reason){ reason, NULL, hint });
 	return true;
 }
 
@@ -336,6 +337,17 @@ void control_allow_restarts(struct control *control)
 
 static const char name_taken[] = "cannot create its container";
 
+static void refuse_foreign(struct control *control)
+{
+	const char *hint = "remove or rename it, then " NEXT_DEPLOY;
+	_cleanup_free_ char *reason =
+		xasprintf("%s: a container that agentd did not create has the same name; %s",
+			  name_taken, hint);
+
+	if (control_explain(control, EVENT_REFUSED, (struct instance_reason){ reason, NULL, hint }))
+		control_next(control);
+}
+
 /* An existing container with this name belongs to agentd if an earlier request may have created
  * it. */
 static void on_found(const struct engine_answer *answer, void *userdata)
@@ -359,9 +371,7 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 	else
 		records_remove(agentd->records, control->fact->id);
 	if (!ours)
-		refuse(control, name_taken,
-		       "a container that agentd did not create has the same name; remove or rename "
-		       "it, then " NEXT_DEPLOY);
+		refuse_foreign(control);
 	else if (control->want == WANT_RUN)
 		control_inspect(control);
 	else
@@ -486,6 +496,7 @@ static void begin_create(struct control *control)
 static void on_volumes(enum volume_verdict verdict, const char *reason, void *userdata)
 {
 	struct control *control = userdata;
+	_cleanup_free_ char *hint = volume_check_hint(control->volumes);
 
 	volume_check_free(steal(control->volumes));
 	if (control->want != WANT_RUN)
@@ -493,7 +504,8 @@ static void on_volumes(enum volume_verdict verdict, const char *reason, void *us
 	else if (verdict == VOLUMES_THERE)
 		begin_create(control);
 	else if (verdict == VOLUMES_MISSING)
-		control_event(control, EVENT_REFUSED, reason);
+		control_explain(control, EVENT_REFUSED,
+				(struct instance_reason){ reason, NULL, hint });
 }
 
 void control_create(struct control *control)

@@ -122,7 +122,9 @@ static bool control_retry(struct control *control)
 	reason = xasprintf("%s; starting it again (start %lld)", fact->ended,
 			   (long long)fact->restarts + 1);
 	log_info("%s: %s", fact->id, reason);
-	facts_state(control->agentd->facts, fact, INSTANCE_STARTING, reason, control->subscriber);
+	facts_explain(control->agentd->facts, fact, INSTANCE_STARTING,
+		      (struct instance_reason){ reason, INSTANCE_EXITED, NULL },
+		      control->subscriber);
 	prober_free(steal(control->prober));
 	control->start_wanted = true;
 	control->start_after = now + delay;
@@ -281,6 +283,7 @@ bool control_died(struct control *control, int64_t exit_code)
 	_cleanup_free_ char *reason =
 		never_ready ? early_exit_text(control, ended)
 			    : xasprintf("%s%s", ended, will_restart ? "; restart pending" : "");
+	const struct instance_reason exited = { reason, INSTANCE_EXITED, NULL };
 
 	if (control->start_wanted || fact->finished ||
 	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
@@ -301,7 +304,7 @@ bool control_died(struct control *control, int64_t exit_code)
 	if (never_ready && control_retry(control))
 		return true;
 	if (never_ready || !will_restart)
-		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
+		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, exited);
 	if (exit_code != 0)
 		read_crash_output(control);
 	arm_restart(control);
@@ -309,8 +312,8 @@ bool control_died(struct control *control, int64_t exit_code)
 	 * after a boot are part of that restart: a proxy exits until the resolver answers. */
 	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason) &&
 	    !(instance_is_restarting(fact) && fact->recent_exits < INSTANCE_LOOP_EXITS))
-		facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
-	if (!control_event(control, EVENT_DIED, reason))
+		facts_explain(control->agentd->facts, fact, INSTANCE_UNREADY, exited, NULL);
+	if (!control_explain(control, EVENT_DIED, exited))
 		return false;
 	if (first_seen || fact->recent_exits >= INSTANCE_LOOP_EXITS)
 		control_expect_return(control);

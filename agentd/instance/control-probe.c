@@ -111,7 +111,9 @@ static void on_probe(enum event event, const char *result, void *userdata)
 {
 	struct control *control = userdata;
 	const bool repeated = event == EVENT_MISSED && control->fact->state != INSTANCE_READY;
-	_cleanup_free_ char *reason = repeated ? NULL : quote_output(control, result);
+	_cleanup_free_ char *text = repeated ? NULL : quote_output(control, result);
+	const bool timed_out = text && prober_timed_out(control->prober);
+	const struct instance_reason reason = { text, timed_out ? INSTANCE_TIMED_OUT : NULL, NULL };
 
 	if (event == EVENT_EXHAUSTED && control->fact->state == INSTANCE_STARTING) {
 		prober_free(steal(control->prober));
@@ -119,8 +121,9 @@ static void on_probe(enum event event, const char *result, void *userdata)
 		return;
 	}
 	if (event == EVENT_EXHAUSTED && instance_is_restarting(control->fact))
-		facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY, reason, NULL);
-	if (control_event(control, event, reason) && event == EVENT_MISSED)
+		facts_explain(control->agentd->facts, control->fact, INSTANCE_UNREADY, reason,
+			      NULL);
+	if (control_explain(control, event, reason) && event == EVENT_MISSED)
 		take_miss(control, result);
 }
 

@@ -7,6 +7,8 @@
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
+static const struct instance_reason restart_reason = { REASON_RESTARTED, INSTANCE_RESTARTED, NULL };
+
 static void on_restart(void *userdata);
 
 struct control *control_new(struct agentd *agentd, struct instance *fact)
@@ -180,10 +182,11 @@ static void add_loss(struct control *control, const char *reason)
 	_cleanup_free_ char *both = xasprintf("%s: %s", reason, control->fact->reason);
 
 	control->fact->lost = true;
-	facts_state(control->agentd->facts, control->fact, INSTANCE_FAILED, both, NULL);
+	facts_explain(control->agentd->facts, control->fact, INSTANCE_FAILED,
+		      (struct instance_reason){ both, NULL, control->fact->hint }, NULL);
 }
 
-bool control_event(struct control *control, enum event event, const char *reason)
+bool control_explain(struct control *control, enum event event, struct instance_reason reason)
 {
 	struct instance *fact = control->fact;
 	struct agentd *agentd = control->agentd;
@@ -198,27 +201,29 @@ bool control_event(struct control *control, enum event event, const char *reason
 	deferred_schedule(agentd->changed);
 	if (fact->finished && move.action == ACTION_START) {
 		move = (struct move){ INSTANCE_READY, ACTION_NOP };
-		reason = fact->job ? NULL : REASON_FINISHED;
+		reason = (struct instance_reason){ .text = fact->job ? NULL : REASON_FINISHED };
 	}
 	/* A job stays ready while its container is created again. */
 	if (fact->finished && control->order && state == INSTANCE_READY &&
 	    (event == EVENT_ORDERED || event == EVENT_CREATED))
 		move.action = ACTION_CREATE;
 	if (fact->retiring && move.next == INSTANCE_DRAINING)
-		reason = "it is replaced, and may finish its work within its grace period";
+		reason = (struct instance_reason){
+			.text = "it is replaced, and may finish its work within its grace period"
+		};
 	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
 	if (move.next != state) {
 		/* The fact keeps the failure reason after the container has been removed. */
-		if (move.next == INSTANCE_GONE && !reason && !fact->retiring)
-			reason = fact->reason;
+		if (move.next == INSTANCE_GONE && !reason.text && !fact->retiring)
+			reason = (struct instance_reason){ fact->reason, fact->cause, fact->hint };
 		log_write(move.next == INSTANCE_FAILED ? LOG_WARNING : LOG_INFO, &about,
 			  "%s: %s → %s (%s)%s%s", fact->id, instance_state_names[state],
-			  instance_state_names[move.next], event_names[event], reason ? ": " : "",
-			  reason ? reason : "");
+			  instance_state_names[move.next], event_names[event],
+			  reason.text ? ": " : "", reason.text ? reason.text : "");
 		fact->lost = event == EVENT_LOST;
-		facts_state(agentd->facts, fact, move.next, reason, control->subscriber);
+		facts_explain(agentd->facts, fact, move.next, reason, control->subscriber);
 		if (move.next == INSTANCE_READY)
 			control_allow_restarts(control);
 		if (move.next == INSTANCE_STOPPED) {
@@ -226,9 +231,16 @@ bool control_event(struct control *control, enum event event, const char *reason
 			secrets_close(agentd, fact->id);
 		}
 	}
-	if (event == EVENT_LOST && state == INSTANCE_FAILED && reason && fact->reason)
-		add_loss(control, reason);
+	if (event == EVENT_LOST && state == INSTANCE_FAILED && reason.text && fact->reason)
+		add_loss(control, reason.text);
 	return act(control, move.action);
+}
+
+bool control_event(struct control *control, enum event event, const char *reason)
+{
+	const char *hint = event == EVENT_REFUSED ? engine_disk_hint(reason) : NULL;
+
+	return control_explain(control, event, (struct instance_reason){ reason, NULL, hint });
 }
 
 static void on_last_output(const struct engine_answer *answer, void *userdata)
@@ -246,23 +258,25 @@ static void on_last_output(const struct engine_answer *answer, void *userdata)
 		free(reason);
 		reason = more;
 	}
-	if (control_event(control, event, reason))
+	if (control_explain(control, event,
+			    (struct instance_reason){ reason, control->verdict_cause, NULL }))
 		control_next(control);
 }
 
-bool control_verdict(struct control *control, enum event event, const char *reason)
+bool control_verdict(struct control *control, enum event event, struct instance_reason reason)
 {
 	if (control->verdict != EVENT_COUNT)
 		return true;
 	/* Stop routing traffic to the instance while its output is fetched. */
-	if (control->fact->state == INSTANCE_READY && !control_event(control, EVENT_DIED, reason))
+	if (control->fact->state == INSTANCE_READY && !control_explain(control, EVENT_DIED, reason))
 		return false;
 	if (control_is_busy(control) || !control->container || !control->agentd->engine->up)
-		return control_event(control, event, reason);
+		return control_explain(control, event, reason);
 	/* An exited instance must not become ready in the meantime. */
 	prober_free(steal(control->prober));
 	control->verdict = event;
-	control->verdict_reason = xstrdup(reason);
+	control->verdict_reason = xstrdup(reason.text);
+	control->verdict_cause = reason.cause;
 	control_last_output(control, on_last_output, &control->request);
 	return true;
 }
@@ -358,7 +372,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 	    control->service->ready && control->service->ready->restart)
 		return control_event(control, EVENT_STARTED, NULL);
 	if (new_process)
-		return control_event(control, EVENT_RESTARTED, REASON_RESTARTED);
+		return control_explain(control, EVENT_RESTARTED, restart_reason);
 	if (!control->prober &&
 	    (state == INSTANCE_STARTING || state == INSTANCE_READY || state == INSTANCE_UNREADY))
 		control_probe(control);
@@ -374,7 +388,8 @@ static bool left_ended(struct control *control, int64_t exit_code)
 	_cleanup_free_ char *ended = control_exit_text(control, exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s, and the engine will not restart it", ended);
 
-	return control_event(control, EVENT_ENDED, reason);
+	return control_explain(control, EVENT_ENDED,
+			       (struct instance_reason){ reason, INSTANCE_EXITED, NULL });
 }
 
 static bool predates_boot(const char *time)
@@ -424,7 +439,7 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 	if (seen->restarting && !control->started_at && control->fact->started &&
 	    !streq(control->fact->started, seen->started_at) &&
 	    control->fact->state == INSTANCE_READY)
-		control_event(control, EVENT_DIED, REASON_RESTARTED);
+		control_explain(control, EVENT_DIED, restart_reason);
 	if (due && left)
 		return left_ended(control, seen->instance->exit_code);
 	return control_died(control, seen->instance->exit_code);

@@ -15,10 +15,9 @@ char *files_directory(const struct agentd *agentd, const char *instance)
 
 static int write_failure(const char *directory, int error, struct failure *failure)
 {
-	return failure_set(
-		failure, FAILURE_FAILED, NULL, "cannot write the container's files under %s: %s%s",
-		directory, strerror(-error),
-		error == -ENOSPC ? "; free up space on that disk, then " NEXT_DEPLOY : "");
+	return failure_set(failure, FAILURE_FAILED, NULL,
+			   "cannot write the container's files under %s: %s%s", directory,
+			   strerror(-error), error == -ENOSPC ? "; " NEXT_FREE_SPACE : "");
 }
 
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,

@@ -101,6 +101,7 @@ void prober_use_hung(struct prober *prober, void (*fn)(uint64_t silent_usec, voi
 void prober_set_frozen(struct prober *prober, bool frozen);
 /* How long the probes have been failing, without freezes and waits for the engine. */
 uint64_t prober_failing_usec(const struct prober *prober);
+bool prober_timed_out(const struct prober *prober); /* about the last probe */
 void prober_reset_failing(struct prober *prober);
 void prober_free(struct prober *prober);
 
@@ -142,6 +143,7 @@ struct control {
 	/* The event to raise after the last output is fetched; EVENT_COUNT: none. */
 	enum event verdict;
 	char *verdict_reason;		/* reason for `verdict` */
+	const char *verdict_cause;	/* its cause; static */
 	struct engine_request *request; /* the pending engine request; at most one */
 	char **mounts;			/* the engine's names of the volumes that it mounts */
 	bool outdated;			/* the head names another copy of one of its volumes */
@@ -210,8 +212,9 @@ struct control *control_get(const struct agentd *agentd, const char *instance);
 /* Applies an event. Returns false if the control was freed, as do the other bool functions
  * below. */
 bool control_event(struct control *control, enum event event, const char *reason);
+bool control_explain(struct control *control, enum event event, struct instance_reason reason);
 /* Fetches the container's last output, appends it to `reason`, and then applies the event. */
-bool control_verdict(struct control *control, enum event event, const char *reason);
+bool control_verdict(struct control *control, enum event event, struct instance_reason reason);
 /* Requests an inspection and returns its sequence number. */
 uint64_t control_inspect(struct control *control);
 /* Sets the service and what it writes, unless they are known. The arguments are those of

@@ -30,6 +30,7 @@ struct prober {
 	uint64_t thaw_until;		   /* boot-time clock */
 	const struct instance *fact;	   /* set if the probe comes from the image */
 	bool needs_image;		   /* the image has not been inspected yet */
+	bool timed_out;			   /* the last probe got no answer in time */
 	struct image_probe image;
 	size_t port;		      /* index of the exposed port to try */
 	size_t ports_tried;	      /* exposed ports that the running probe has found closed */
@@ -259,6 +260,7 @@ static void on_timeout(void *userdata)
 	_cleanup_free_ char *limit = duration_human(prober->ready.timeout);
 	_cleanup_free_ char *why = xasprintf(REASON_NO_ANSWER " %s", limit);
 
+	prober->timed_out = true;
 	missed(prober, why);
 }
 
@@ -433,6 +435,7 @@ static void on_due(void *userdata)
 {
 	struct prober *prober = userdata;
 
+	prober->timed_out = false;
 	if (prober->service && prober->service->once) {
 		not_finished(prober);
 		return;
@@ -537,6 +540,11 @@ void prober_set_frozen(struct prober *prober, bool frozen)
 	}
 	prober->thaw_until = boot_now_usec() + THAW_USEC;
 	timer_arm(prober->due, first_probe(prober));
+}
+
+bool prober_timed_out(const struct prober *prober)
+{
+	return prober->timed_out;
 }
 
 uint64_t prober_failing_usec(const struct prober *prober)

@@ -78,12 +78,12 @@ static const char *blocking_command(const struct control *control, const char **
 
 static void refuse(struct control *control, const struct control *other, const char *volume)
 {
-	_cleanup_free_ char *reason =
-		xasprintf("%s has one writer, and %s can write to it; " NEXT_WRITER, volume,
-			  other->fact->id, control->fact->ns);
+	_cleanup_free_ char *hint = xasprintf(NEXT_WRITER, control->fact->ns);
+	_cleanup_free_ char *reason = xasprintf("%s has one writer, and %s can write to it; %s",
+						volume, other->fact->id, hint);
 
 	control->start_wanted = false;
-	control_event(control, EVENT_REFUSED, reason);
+	control_explain(control, EVENT_REFUSED, (struct instance_reason){ reason, NULL, hint });
 }
 
 static void note_wait(struct control *control, const char *other, const char *volume)

@@ -248,6 +248,8 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 				      const struct volume_set *volumes, volume_fn fn,
 				      void *userdata);
 void volume_check_free(struct volume_check *check);
+/* Returns the next step for a missing volume, or NULL. The caller frees it. */
+char *volume_check_hint(const struct volume_check *check);
 /* Returns the names, as given in the manifest, of the volumes that must exist (pure); owned by the
  * caller. */
 char **volumes_required(const struct service *service, char *const *created);

@@ -11,6 +11,7 @@ struct volume_check {
 	char **names;  /* volumes that must exist, named as in the manifest */
 	char **copies; /* their names in the engine */
 	size_t next;
+	bool lacks_next; /* the engine does not have that volume */
 	struct engine_request *request;
 	struct host_paths *paths;
 	volume_fn fn;
@@ -31,15 +32,26 @@ void volume_check_free(struct volume_check *check)
 	free(check);
 }
 
+char *volume_check_hint(const struct volume_check *check)
+{
+	if (!check || !check->lacks_next)
+		return NULL;
+	return xasprintf(NEXT_SHOW_COPIES
+			 ", or restore the volume under that name and " NEXT_DEPLOY,
+			 check->ns, check->names[check->next]);
+}
+
 static void missing(struct volume_check *check)
 {
 	const char *name = check->names[check->next];
 	const char *volume = check->copies[check->next];
-	_cleanup_free_ char *reason = xasprintf(
-		"volume %s is recorded on this machine, but the engine has no volume "
-		"%s; " NEXT_SHOW_COPIES ", or restore the volume under that name and " NEXT_DEPLOY,
-		name, volume, check->ns, name);
+	_cleanup_free_ char *hint = NULL, *reason = NULL;
 
+	check->lacks_next = true;
+	hint = volume_check_hint(check);
+	reason = xasprintf(
+		"volume %s is recorded on this machine, but the engine has no volume %s; %s", name,
+		volume, hint);
 	check->fn(VOLUMES_MISSING, reason, check->userdata);
 }
 

@@ -86,8 +86,10 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 			return rollout_lose(r, &p->list.failure);
 		if (!r->request->failover ||
 		    !strv_contains(r->request->failover->machines, p->machine))
-			rollout_note(r, "cannot fence machine %s: %s; treating it as unreachable",
-				     p->machine, p->list.failure.message);
+			rollout_note_absent(
+				r, p->machine,
+				"cannot fence machine %s: %s; treating it as unreachable",
+				p->machine, p->list.failure.message);
 		p->unreachable = true;
 		return PHASE_DONE;
 	case VERDICT_ANSWER:
@@ -95,9 +97,10 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 	}
 	listed = p->list.answer;
 	if (listed->epoch - r->lease.epoch > EPOCH_LEAP_MAX) {
-		rollout_note(r,
-			     "cannot fence machine %s: it reports an implausibly high epoch (%lld)",
-			     p->machine, (long long)listed->epoch);
+		rollout_note_absent(
+			r, p->machine,
+			"cannot fence machine %s: it reports an implausibly high epoch (%lld)",
+			p->machine, (long long)listed->epoch);
 		p->unreachable = true;
 		return PHASE_DONE;
 	}

@@ -301,10 +301,11 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 	const char *pinned = pin_of(c);
 
 	if (prepared->state == PREPARED_FAILED)
-		return rollout_fail_reason(
-			r, pull_hint(r, c), "cannot start service %s on machine %s: %s",
-			c->service->name, c->slot->machine,
-			prepared->reason ? prepared->reason : "its image is not available");
+		return rollout_fail_reason(r, prepared->hint, pull_hint(r, c),
+					   "cannot start service %s on machine %s: %s",
+					   c->service->name, c->slot->machine,
+					   prepared->reason ? prepared->reason
+							    : "its image is not available");
 	if (prepared->state != PREPARED_READY)
 		return PHASE_WAIT;
 	if (pinned && !streq(prepared->digest, pinned))

@@ -74,7 +74,7 @@ static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 				   const struct instance *instance)
 {
 	return rollout_fail_reason(
-		r, NEXT_SERVICE,
+		r, instance ? instance->hint : NULL, NEXT_SERVICE,
 		"cannot commit deploy %s: service %s (slot %lld) on machine %s was "
 		"ready but is now %s%s%s",
 		r->request->deploy, c->service->name, (long long)c->slot->slot, c->slot->machine,

@@ -7,6 +7,7 @@
 
 #include "lib/model/rules/hostname.h"
 #include "lib/model/rules/mounts.h"
+#include "lib/model/rules/older-reasons.h"
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
@@ -152,7 +153,7 @@ static const char *hint_for(const struct rollout *r, const struct candidate *c,
 
 	if (!instance || instance->lost)
 		return NEXT_SERVICE;
-	if (instance->ended && instance->reason && str_starts(instance->reason, instance->ended))
+	if (instance_has_cause(instance, INSTANCE_EXITED))
 		return NEXT_CRASH;
 	if (answer->miss && answer->miss->expected && answers_may_be_waived(r))
 		return answer->miss->status ? NEXT_PORT_CHECK : NEXT_LISTEN;
@@ -171,9 +172,10 @@ static enum phase_result ended(struct rollout *r, const struct candidate *c,
 				   ? "no reason given"
 				   : "it was stopped or removed outside this deploy";
 
-	return rollout_fail_reason(
-		r, hint_for(r, c, instance), "cannot start service %s, slot %lld on machine %s: %s",
-		c->service->name, (long long)c->slot->slot, c->slot->machine, what);
+	return rollout_fail_reason(r, instance ? instance->hint : NULL, hint_for(r, c, instance),
+				   "cannot start service %s, slot %lld on machine %s: %s",
+				   c->service->name, (long long)c->slot->slot, c->slot->machine,
+				   what);
 }
 
 /* The candidate's time begins when the jobs that it depends on have finished. */

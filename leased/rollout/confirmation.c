@@ -165,10 +165,11 @@ static bool may_omit(struct confirmation *confirmation)
 	reaching_poll(confirmation->reaching);
 	r->omitted = omitted(confirmation);
 	for (char **machine = r->omitted; machine && *machine; machine++)
-		rollout_note(r,
-			     "continuing without confirmation from machine %s: it is unreachable "
-			     "from this machine and from the machines with replaced instances",
-			     *machine);
+		rollout_note_absent(
+			r, *machine,
+			"continuing without confirmation from machine %s: it is unreachable "
+			"from this machine and from the machines with replaced instances",
+			*machine);
 	return r->omitted != NULL;
 }
 

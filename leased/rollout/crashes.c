@@ -94,11 +94,17 @@ bool crashes_are_excused(const struct rollout *r, const struct candidate *c)
 
 static void print_output(struct rollout *r, struct candidate *c, char *const *lines)
 {
+	_cleanup_free_ char *text =
+		xasprintf("service %s, slot %lld has exited; its last output:", c->service->name,
+			  (long long)c->slot->slot);
+	struct progress note = {
+		.kind = PROGRESS_NOTE, .slot = -1, .message = text, .heading = true
+	};
+
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (r->candidates[i]->service == c->service)
 			r->candidates[i]->crashes.printed = true;
-	rollout_note(r, "service %s, slot %lld has exited; its last output:", c->service->name,
-		     (long long)c->slot->slot);
+	r->ops->progress(r, &note);
 	for (; *lines; lines++) {
 		struct progress progress = { .kind = PROGRESS_LINE,
 					     .machine = c->slot->machine,
@@ -177,7 +183,8 @@ static enum phase_result fail(struct rollout *r, const struct candidate *c,
 			: xstrdup("the held requests cannot wait for another start");
 
 	return rollout_fail_reason(
-		r, NEXT_CRASH, "cannot start service %s, slot %lld on machine %s: %s, and %s%s%s",
+		r, NULL, NEXT_CRASH,
+		"cannot start service %s, slot %lld on machine %s: %s, and %s%s%s",
 		c->service->name, (long long)c->slot->slot, c->slot->machine,
 		answer->instance->ended ?: "its process ended", count,
 		summary ? "; its last output: " : "", summary ?: "");

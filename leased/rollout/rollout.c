@@ -1,5 +1,7 @@
 /* The state of one rollout, and the operations on it that all phases share. */
 #include "leased/rollout/rollout.h"
+#include "lib/model/problem/next.h"
+#include "lib/model/rules/older-reasons.h"
 
 const char *request_namespace(const struct deploy_request *request)
 {
@@ -27,6 +29,18 @@ void rollout_note(struct rollout *r, const char *format, ...)
 	va_end(args);
 	progress.message = text;
 	r->ops->progress(r, &progress);
+}
+
+void rollout_note_absent(struct rollout *r, const char *machine, const char *format, ...)
+{
+	struct progress progress = { .kind = PROGRESS_NOTE, .slot = -1, .absent = (char *)machine };
+	va_list args;
+
+	va_start(args, format);
+	progress.message = xvasprintf(format, args);
+	va_end(args);
+	r->ops->progress(r, &progress);
+	free(progress.message);
 }
 
 void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_state state,
@@ -152,33 +166,21 @@ enum phase_result rollout_fenced(struct rollout *r, const char *why)
 	return rollout_lose(r, &failure);
 }
 
-/* Returns the "; " before the next step with which agentd has ended a reason, or NULL. */
-static char *step_in(char *reason)
+enum phase_result rollout_fail_reason(struct rollout *r, const char *step, const char *hint,
+				      const char *format, ...)
 {
-	char *last = NULL;
-
-	for (char *at = reason; (at = strstr(at, "; ")); at += 2)
-		last = at;
-	return last && strstr(last, " " NEXT_DEPLOY) ? last : NULL;
-}
-
-enum phase_result rollout_fail_reason(struct rollout *r, const char *hint, const char *format, ...)
-{
-	_cleanup_free_ char *message = NULL;
+	_cleanup_free_ char *message = NULL, *reason = NULL;
 	va_list args;
-	char *step;
 
 	va_start(args, format);
 	message = xvasprintf(format, args);
 	va_end(args);
-	step = step_in(message);
-	if (step) {
-		*step = '\0';
-		hint = step + 2;
-	} else if (strcasestr(message, strerror(ENOSPC))) {
+	if (!step)
+		step = older_reason_hint(message);
+	reason = next_strip(message, step);
+	if (strcasestr(message, strerror(ENOSPC)))
 		hint = "free up space on that machine, then " NEXT_DEPLOY;
-	}
-	return rollout_failf(r, FAILURE_FAILED, hint, "%s", message);
+	return rollout_failf(r, FAILURE_FAILED, step ?: hint, "%s", reason);
 }
 
 enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)
@@ -328,17 +330,12 @@ void rollout_supersede(struct rollout *r)
 /* The phases and agentd advise to "deploy again", which would not repeat a relocation. */
 static void adapt_hint(struct rollout *r)
 {
-	static const char advice[] = NEXT_DEPLOY;
 	_cleanup_free_ char *hint = steal(r->failure.hint);
-	const char *at =
-		hint && (r->request->relocation || r->request->change || r->request->capture ||
-			 r->request->lineage || r->request->n_fills || rollout_recovers(r))
-			? strstr(hint, advice)
-			: NULL;
+	const bool is_other_verb = r->request->relocation || r->request->change ||
+				   r->request->capture || r->request->lineage ||
+				   r->request->n_fills || rollout_recovers(r);
 
-	r->failure.hint =
-		at ? xasprintf("%.*s" NEXT_REPEAT "%s", (int)(at - hint), hint, at + strlen(advice))
-		   : steal(hint);
+	r->failure.hint = is_other_verb ? older_hint_repeat(hint) : steal(hint);
 }
 
 void rollout_conclude(struct rollout *r)

@@ -26,10 +26,10 @@ enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code,
 #define NEXT_SERVICE \
 	"correct the service, or the machine if `ployzctl doctor` names it, then " NEXT_DEPLOY
 #define NEXT_CRASH "correct what makes the process exit, then " NEXT_DEPLOY
-/* For a message that ends in a reason from agentd. `hint` applies unless that reason has its own
- * next step, or is a full disk. */
-enum phase_result rollout_fail_reason(struct rollout *rollout, const char *hint, const char *format,
-				      ...) _printf_(3, 4);
+/* For a message that ends in a reason from agentd. `step` is agentd's own hint, or NULL. `hint`
+ * applies if there is none, and no disk is full. */
+enum phase_result rollout_fail_reason(struct rollout *rollout, const char *step, const char *hint,
+				      const char *format, ...) _printf_(4, 5);
 /* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
 enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
 /* Like rollout_lose(), for a rollout that another deploy has superseded. */
@@ -51,6 +51,9 @@ enum phase_result rollout_retry(struct rollout *rollout, const struct failure *f
  * failure the read becomes idle, and the next poll sends it again. */
 enum phase_result rollout_poll_read(struct rollout *rollout);
 void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
+/* The same for a note that the rollout continues without a machine. */
+void rollout_note_absent(struct rollout *rollout, const char *machine, const char *format, ...)
+	_printf_(3, 4);
 /* Sets and reports the record's phase. */
 void rollout_phase(struct rollout *rollout, enum deploy_phase phase, const char *note);
 void rollout_slot(struct rollout *rollout, const struct candidate *candidate,

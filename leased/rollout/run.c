@@ -143,7 +143,7 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	}
 	if (ran->state == RAN_FAILED)
 		return rollout_fail_reason(
-			r, "correct the command or the image, then " NEXT_DEPLOY,
+			r, ran->hint, "correct the command or the image, then " NEXT_DEPLOY,
 			"cannot deploy service %s: its pre_deploy command failed: %s", service,
 			ran->reason ? ran->reason : "no reason given");
 	if (ran->state != RAN_DONE)

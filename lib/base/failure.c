@@ -97,6 +97,7 @@ void failure_copy(struct failure *to, const struct failure *from)
 	copy.message = xstrdup(from->message);
 	copy.hint = xstrdup(from->hint);
 	copy.path = xstrdup(from->path);
+	copy.machine = xstrdup(from->machine);
 	failure_clear(to);
 	*to = copy;
 }
@@ -121,6 +122,7 @@ void failure_clear(struct failure *f)
 		return;
 	free(f->message);
 	free(f->hint);
+	free(f->machine);
 	free(f->path);
 	*f = (struct failure)FAILURE_INIT;
 }

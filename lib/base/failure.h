@@ -77,6 +77,7 @@ struct failure {
 	bool local; /* the hint is a command or a log on the machine that has failed */
 	enum failure_cause cause;
 	bool detailed; /* the further lines of the message are details; see failure_set_lines() */
+	char *machine; /* another machine that can serve the request, or NULL; owned */
 };
 
 /* In the hints and reasons of a deploy, leased replaces these words by NEXT_REPEAT if the command
@@ -86,7 +87,7 @@ struct failure {
 /* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_STATUS "run `ployzctl status` to find the cause"
 
-#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false, false, CAUSE_NONE, false }
+#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false, false, CAUSE_NONE, false, NULL }
 
 /* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
 extern const char *const failure_code_names[];

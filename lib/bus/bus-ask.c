@@ -103,6 +103,7 @@ static int answer_decode(enum subject_id subject, const struct bus_message *repl
 		if (streq(json_string_value(json_object_get(error, "cause")),
 			  CAUSE_UNAUTHORISED_NAME))
 			failure->cause = CAUSE_UNAUTHORISED;
+		failure->machine = xstrdup(json_string_value(json_object_get(error, "machine")));
 		failure_prefix(failure, path);
 		return -EREMOTEIO;
 	}

@@ -176,6 +176,8 @@ static void answer_error(struct bus_call *call, const struct failure *failure)
 		json_object_set_new(error, "hint", json_utf8(failure->hint));
 	if (failure->path)
 		json_object_set_new(error, "path", json_utf8(failure->path));
+	if (failure->machine)
+		json_object_set_new(error, "machine", json_utf8(failure->machine));
 	if (failure->cause == CAUSE_UNAUTHORISED)
 		json_object_set_new(error, "cause", json_string(CAUSE_UNAUTHORISED_NAME));
 	if (call->endpoint && !call->challenge) {

@@ -46,6 +46,9 @@ int require_local_store(const struct meshd *meshd, struct failure *failure)
 	}
 	if (seat)
 		hint = xasprintf("add --machine %s", seat->name ? seat->name : seat->machine);
-	return failure_set(failure, FAILURE_REFUSED, hint,
-			   "cannot change the streams of the store: it is on another machine");
+	failure_set(failure, FAILURE_REFUSED, hint,
+		    "cannot change the streams of the store: it is on another machine");
+	if (seat && failure)
+		failure->machine = xstrdup(seat->machine);
+	return -EIO;
 }

@@ -131,13 +131,38 @@ bool older_text_is_complete(const struct plan_refusal *refusal)
 	return !refusal->path && str_starts(refusal->message, "cannot migrate ");
 }
 
+/* --- progress */
+
+bool older_text_is_heading(const struct progress *p)
+{
+	return p->kind == PROGRESS_NOTE && p->message && streq(strrchr(p->message, ':'), ":");
+}
+
+char *older_text_absent(const struct progress *p)
+{
+	static const char *const starts[] = { "cannot fence machine ",
+					      "continuing without confirmation from machine " };
+
+	for (size_t i = 0; p->kind == PROGRESS_NOTE && p->message && i < ARRAY_SIZE(starts); i++)
+		if (str_starts(p->message, starts[i])) {
+			const char *machine = p->message + strlen(starts[i]);
+
+			return xstrndup(machine, strcspn(machine, ":"));
+		}
+	return NULL;
+}
+
 /* --- failures */
+
+#define ELSEWHERE "add --machine "
 
 void older_text_failure(struct failure *failure)
 {
 	if (failure->code == FAILURE_REFUSED && failure->cause == CAUSE_NONE && failure->message &&
 	    str_starts(failure->message, "cannot authorise "))
 		failure->cause = CAUSE_UNAUTHORISED;
+	if (!failure->machine && failure->hint && str_starts(failure->hint, ELSEWHERE))
+		failure->machine = xstrdup(failure->hint + strlen(ELSEWHERE));
 }
 
 bool older_text_lacks_verb(int exit_code, const char *errors)

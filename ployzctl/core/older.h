@@ -28,7 +28,11 @@ void older_text_problem(struct problem_list *list, const char *text);
 void older_text_warnings(struct plan *plan);
 /* Whether a refusal without the field `complete` names the operation. */
 bool older_text_is_complete(const struct plan_refusal *refusal);
-/* Sets the cause of a daemon's refusal that has none. */
+/* Whether a note without the field `heading` introduces lines of output. */
+bool older_text_is_heading(const struct progress *progress);
+/* Returns the value for a note without the field `absent`, or NULL. The caller frees it. */
+char *older_text_absent(const struct progress *progress);
+/* Sets the cause and the machine of a daemon's refusal that lacks them. */
 void older_text_failure(struct failure *failure);
 /* Whether a ployzctl that has ended in this way does not know the verb. */
 bool older_text_lacks_verb(int exit_code, const char *errors);

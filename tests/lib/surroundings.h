@@ -724,6 +724,13 @@ static void has_reason(const char *part, const char *name)
 	has_part(reason, part, name);
 }
 
+static inline void has_cause(const char *expected, const char *name)
+{
+	_cleanup_free_ char *cause = published_field("shop", WEB, "cause");
+
+	has_part(cause, expected, name);
+}
+
 static void is_logged(const char *part, size_t times, const char *name)
 {
 	if (!ok(count(log_lines, part) == times, "%s", name))

@@ -13,6 +13,7 @@
 #   + SUBJECT VALUE             appends to ployz.v1.SUBJECT in the store
 #   < SUBJECT VALUE             the answer to requests on ployz.v1.SUBJECT. Several answers before one command are
 #   < SUBJECT CODE TEXT; HINT   used in order, and the last one is repeated. `none`: no answer. `down`: no subscriber.
+#   < SUBJECT ERROR{FIELDS}     a refusal with further fields
 #   << VALUE                    a progress event that follows the preceding answer; ID is the id in the request
 #   <+ SUBJECT VALUE            appends to the store before the preceding answer is sent
 #   < METHOD PATH STATUS VALUE  the answer of the engine on DIRECTORY/engine.sock; the default is 404
@@ -213,6 +214,8 @@ sub add_daemon_answer {
 	if ($text =~ /^([A-Z_]+) (.*?)(?:; (.*))?$/) {
 		my ($code, $reason) = ($1, $json->encode({ message => $2, $3 ? (hint => $3) : () }));
 		$text = $json->encode({ error => { code => $code, %{ $json->decode(poison('error', $reason)) } } });
+	} elsif ($text =~ /^ERROR(\{.*)$/) {
+		$text = '{"error":' . quote_words($1) . '}';
 	} elsif ($text ne 'none') {
 		$text = poison($pattern, quote_words($text));
 		$text = qq({"ok":$text}) unless $pattern =~ /^\$/;

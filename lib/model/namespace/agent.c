@@ -54,6 +54,7 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, digest, CODEC_STRING, .note = "image id"),
 	FIELD(struct agent_prepared, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct agent_prepared, reason, CODEC_STRING),
+	FIELD(struct agent_prepared, hint, CODEC_STRING, .note = "next step for the reason"),
 	FIELD(struct agent_prepared, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct agent_prepared, seen, CODEC_POINTER, .schema = &image_seen_schema,
@@ -239,6 +240,7 @@ static const struct codec_field agent_ran_fields[] = {
 	FIELD(struct agent_ran, exit_code, CODEC_INT, .min = -1, .max = 255, .initial = -1,
 	      .note = "-1: none"),
 	FIELD(struct agent_ran, reason, CODEC_STRING),
+	FIELD(struct agent_ran, hint, CODEC_STRING, .note = "next step for the reason"),
 	FIELD_END,
 };
 const struct codec_schema agent_ran_schema = SCHEMA(agent_ran);

@@ -64,6 +64,7 @@ struct agent_prepared {
 	char *digest;
 	char *reference; /* NAME@DIGEST in a registry, or NULL */
 	char *reason;
+	char *hint; /* the next step, with which the reason may also end, or NULL */
 	int64_t done_bytes;
 	int64_t total_bytes;
 	struct image_seen *seen; /* the image as this machine has it, once it is ready */
@@ -189,6 +190,7 @@ struct agent_ran {
 	int state; /* enum ran_state */
 	int64_t exit_code;
 	char *reason;
+	char *hint; /* the next step, with which the reason may also end, or NULL */
 };
 /* agentd.list is read-only. agentd.fence takes only a struct agent_command; agentd stores the
  * command's epoch before answering. */

@@ -253,6 +253,8 @@ struct progress {
 	int phase; /* enum deploy_phase */
 	int state; /* enum progress_state */
 	char *message;
+	char *absent;	    /* the machine without which a note says that the deploy continues */
+	bool heading;	    /* the note introduces the lines of output that follow it */
 	char *stream;	    /* source of a line of output: stdout or stderr */
 	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */
 	char *written;	    /* when the container wrote the line; NULL: unknown */

@@ -30,6 +30,19 @@ const char *instance_label(const struct instance *instance)
 	return "finished";
 }
 
+void instance_set_reason(struct instance *instance, struct instance_reason reason)
+{
+	char *const old[] = { instance->reason, instance->cause, instance->hint };
+
+	if (reason.text && !reason.cause)
+		reason.cause = INSTANCE_OTHER;
+	instance->reason = xstrdup(reason.text);
+	instance->cause = xstrdup(reason.cause);
+	instance->hint = xstrdup(reason.hint);
+	for (size_t i = 0; i < ARRAY_SIZE(old); i++)
+		free(old[i]);
+}
+
 bool instance_holds_capacity(const struct instance *instance)
 {
 	return instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
@@ -64,6 +77,9 @@ static const struct codec_field instance_fields[] = {
 	      .note = "hash of the service definition that the instance was created from"),
 	FIELD(struct instance, reason, CODEC_STRING,
 	      .note = "why the instance is in state unready, failed or gone"),
+	FIELD(struct instance, cause, CODEC_STRING,
+	      .note = "kind of the reason: exit, restart, timeout or other"),
+	FIELD(struct instance, hint, CODEC_STRING, .note = "next step for the reason"),
 	FIELD(struct instance, lost, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the instance's container has disappeared"),
 	FIELD(struct instance, returning, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -28,6 +28,18 @@ const char *instance_state_label(int state);
 #define INSTANCE_LOOP_EXITS 3
 #define INSTANCE_QUIET_USEC (5 * 60 * 1000000ull)
 
+/* The causes of a reason. They are strings, so that a program accepts those of a later version. */
+#define INSTANCE_EXITED "exit"	     /* its process has ended */
+#define INSTANCE_RESTARTED "restart" /* its process was restarted with its machine or its engine \
+				      */
+#define INSTANCE_TIMED_OUT "timeout" /* a probe got no answer in time */
+#define INSTANCE_OTHER "other"
+
+/* Why an instance is in its state. All fields are borrowed, and may be NULL. */
+struct instance_reason {
+	const char *text, *cause, *hint;
+};
+
 struct instance {
 	char *id;	 /* container name: <ns>.<service>.<slot>.<deploy> */
 	char *container; /* container id assigned by the engine; NULL before creation */
@@ -45,6 +57,8 @@ struct instance {
 	char *digest;	   /* id of the running image */
 	char *hash;	   /* service_hash() when the instance was created */
 	char *reason;	   /* reason for the state unready, failed or gone */
+	char *cause;	   /* of the reason; NULL in the facts of agentd up to 0.3.0 */
+	char *hint;	   /* the next step, with which the reason may also end, or NULL */
 	bool lost;	   /* the instance's container has disappeared */
 	bool unhealthy;	   /* its process has been ready, still runs, and now fails its probes */
 	bool returning;	   /* it is unready because of a restart, and requests wait for it */
@@ -85,6 +99,8 @@ DEFINE_MODEL(instances);
 int instances_parse(const char *data, size_t size, const struct instances *before,
 		    struct instances **ret, struct failure *failure);
 
+/* Replaces `reason`, `cause` and `hint`. The new values may point to the old ones. */
+void instance_set_reason(struct instance *instance, struct instance_reason reason);
 /* Returns the id of an instance, which the caller frees. A repeated request yields the same id. */
 char *instance_id(const char *ns, const char *service, int64_t slot, const char *deploy);
 /* Whether the text is a valid instance id. Ids are used in paths, subjects and the gateway's

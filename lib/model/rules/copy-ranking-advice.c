@@ -110,6 +110,12 @@ static void put_silent_standby(struct strbuf *text, const struct copy_search *s)
 	}
 }
 
+static void note_offered(const struct copy_search *s, char *const *commands)
+{
+	for (; s->offered && *commands; commands++)
+		strv_push(s->offered, xstrdup(*commands));
+}
+
 /* Returns the next step for a ranking that is not empty. Refers to `volume show` if a backup may be
  * newer, or if an adoption needs an engine name that the listing lacks. */
 static char *offer_of(const struct copy_search *s, const struct ranked_copy *choices, size_t count)
@@ -118,7 +124,11 @@ static char *offer_of(const struct copy_search *s, const struct ranked_copy *cho
 
 	if (s->names_failover && copy_ranking_needs_failover(s) &&
 	    copy_ranking_is_readable(choices)) {
-		strbuf_printf(&text, "run `ployzctl failover %s`", s->record->machine);
+		_cleanup_free_ char *command =
+			xasprintf("ployzctl failover %s", s->record->machine);
+
+		note_offered(s, (char *[]){ command, NULL });
+		strbuf_printf(&text, "run `%s`", command);
 		put_silent_standby(&text, s);
 		return strbuf_steal(&text);
 	}
@@ -127,10 +137,12 @@ static char *offer_of(const struct copy_search *s, const struct ranked_copy *cho
 	     !choices[0].copy->engine_name))
 		return xasprintf(NEXT_SHOW_COPIES, s->head->ns, s->volume);
 	put_step(&text, &choices[0]);
+	note_offered(s, choices[0].commands);
 	for (size_t i = 1; i < count && !s->offsite_unknown; i++)
 		if (is_alternative(&choices[0], &choices[i])) {
 			strbuf_puts(&text, "; or, for older data, ");
 			put_step(&text, &choices[i]);
+			note_offered(s, choices[i].commands);
 			break;
 		}
 	if (!choices[0].current)

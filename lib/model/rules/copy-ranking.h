@@ -26,6 +26,7 @@ struct copy_search {
 	const struct offsite_state *offsite; /* NULL: there is no backup, or `offsite_unknown` */
 	bool offsite_unknown;
 	bool names_failover; /* an offer names `ployzctl failover` where that can use the copy */
+	char ***offered;     /* unless NULL, an offer appends the commands that it names */
 };
 
 enum copy_ranking_method { CONTINUE_BY_FAILOVER, CONTINUE_BY_BACKUP, CONTINUE_BY_ADOPTION };

@@ -5,7 +5,7 @@
 #include "lib/model/namespace/instance.h"
 #include "lib/model/namespace/namespace.h"
 
-/* Every release of agentd has this in the reason of a probe that timed out; it must not change. */
+/* The text must not change, because a released ployzctl may read it in the reason of a probe. */
 #define REASON_NO_ANSWER "no answer within"
 
 /* `instance` is that of a committed slot of the service, or NULL. */

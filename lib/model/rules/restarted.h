@@ -4,14 +4,16 @@
 
 #include "lib/base/str.h"
 #include "lib/model/namespace/instance.h"
+#include "lib/model/rules/older-reasons.h"
 
-/* Every release of agentd gives this reason, so the text must not change. */
+/* The text must not change, because routed up to 0.3.0 reads it. */
 #define REASON_RESTARTED "its process was restarted"
 
 /* False again when its process keeps exiting, or its time to become ready is over. */
 static inline bool instance_is_restarting(const struct instance *instance)
 {
-	return instance->state == INSTANCE_UNREADY && streq(instance->reason, REASON_RESTARTED);
+	return instance->state == INSTANCE_UNREADY &&
+	       instance_has_cause(instance, INSTANCE_RESTARTED);
 }
 
 #endif

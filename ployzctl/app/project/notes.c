@@ -10,10 +10,10 @@
 /* Returns NULL for a warning. A note stays the same when its position changes. */
 static char *note_hash(const struct compose *c, const char *line)
 {
-	const char *text = strstr(line, "note: ");
+	const char *text = map_get(&c->notes, line);
 	_cleanup_free_ char *hash = NULL;
 
-	if (!text || map_get(&c->warnings, line))
+	if (!text)
 		return NULL;
 	hash = hash_hex(text, strlen(text));
 	return xstrndup(hash, NOTE_HASH_DIGITS);

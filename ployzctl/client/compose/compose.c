@@ -50,6 +50,7 @@ void compose_clear(struct compose *c)
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
 	map_clear(&c->warnings, NULL);
+	map_clear(&c->notes, NULL);
 	map_clear(&c->places, NULL);
 	map_clear(&c->firsts, free);
 	map_clear(&c->sources, NULL);
@@ -92,6 +93,7 @@ static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, 
 	if (first) {
 		map_remove(&c->remarks, first->key);
 		map_remove(&c->warnings, first->key);
+		map_remove(&c->notes, first->key);
 		first->others++;
 		first->key = compose_print(c, "%s (and in %zu other place%s)", first->line,
 					   first->others, first->others == 1 ? "" : "s");
@@ -103,6 +105,9 @@ static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, 
 	map_put(&c->remarks, first->key, c);
 	if (warns)
 		map_put(&c->warnings, first->key, c);
+	else
+		map_put(&c->notes, first->key,
+			(char *)first->key + strlen(first->line) - strlen(text));
 }
 
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)

@@ -87,6 +87,7 @@ struct compose {
 	const char *cwd, *directory;
 	struct map errors, remarks; /* their keys are the lines to print */
 	struct map warnings;	    /* the remarks that are warnings */
+	struct map notes;	    /* the others: line → its text after the position */
 	struct map places;	    /* every remark with its position, also if it is not printed */
 	struct map firsts;	    /* the text of a remark → struct first_remark */
 	struct compose_usage usage;

@@ -136,17 +136,18 @@ char *advice_newer(const struct inventory *inventory, const char *ns, const char
 	return NULL;
 }
 
-char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
-		   const char *without)
+static char *offer_of(const struct inventory *inventory, const struct inventory_item *record,
+		      const char *without, char ***offered)
 {
 	_cleanup_free_ struct copy_holder *machines = NULL;
-	const struct copy_search search = advice_copy_search(inventory, record, without, &machines);
+	struct copy_search search = advice_copy_search(inventory, record, without, &machines);
 	_cleanup_free_ char *offer = NULL;
 	struct strbuf text = STRBUF_INIT;
 
 	if (!without && record->record && record->state != ITEM_UNREACHABLE &&
 	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
 		return NULL;
+	search.offered = offered;
 	offer = copy_ranking_offer(&search);
 	if (!offer)
 		return NULL;
@@ -156,6 +157,12 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 	if ((inventory->store_failed || inventory->snapshot->mirror) && !inventory->offsite_read)
 		strbuf_puts(&text, "; `ployzctl offsite ls` may list a newer backup");
 	return strbuf_steal(&text);
+}
+
+char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
+		   const char *without)
+{
+	return offer_of(inventory, record, without, NULL);
 }
 
 static char *record_step(const struct inventory *inventory, const struct inventory_item *item)
@@ -186,13 +193,14 @@ static char *adoption_step(const struct inventory *inventory, const struct inven
 	_cleanup_free_ char *adopt = copy_ranking_adoption(item->machine, item->copy),
 			    *offer = NULL;
 	_cleanup_free_ char *command = copy_ranking_adopt_command(item->machine, NULL, item->copy);
-	_cleanup_free_ char *quoted = xasprintf("`%s`", command);
+	_cleanup_(strv_freep) char **offered = NULL;
 
 	if (lost || advice_is_orphan(item))
-		offer = advice_offer(inventory, lost ?: item, NULL);
+		offer = offer_of(inventory, lost ?: item, NULL, &offered);
 	if (!offer)
 		return steal(adopt);
-	return strstr(offer, quoted) ? steal(offer) : xasprintf("%s; or, %s", offer, adopt);
+	return strv_contains(offered, command) ? steal(offer)
+					       : xasprintf("%s; or, %s", offer, adopt);
 }
 
 static char *copy_step(const struct inventory *inventory, const struct inventory_item *item)

@@ -1,6 +1,7 @@
 /* Displays a deploy's progress as a redrawn block on a terminal, or as one line per event. */
 #include "lib/model/problem/quote.h"
 #include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/core/older.h"
 
 #define USUAL_COLUMNS 80
 #define THROTTLE_MIN_USEC (5 * 1000000ull)
@@ -337,27 +338,17 @@ static void show_plan(struct live *live, const struct plan *plan)
 	print_above(live, heading, lines + 1);
 }
 
-/* A note that ends with a colon introduces the output that follows it. */
-static bool is_output(const struct progress *p, const char *line)
+static bool is_output(const struct progress *p)
 {
-	return p->kind == PROGRESS_LINE ||
-	       (p->kind == PROGRESS_NOTE && streq(strrchr(line, ':'), ":"));
+	return p->kind == PROGRESS_LINE || p->heading || older_text_is_heading(p);
 }
 
-/* The plan has named these machines. Notes have no kind; one with other words is printed. */
+/* Whether the note is about an absent machine that the plan has already named. */
 static bool repeats_absence(const struct live *live, const struct progress *p)
 {
-	if (p->kind != PROGRESS_NOTE || !p->message)
-		return false;
-	for (char *const *machine = live->absent; machine && *machine; machine++) {
-		_cleanup_free_ char *fence = xasprintf("cannot fence machine %s:", *machine);
-		_cleanup_free_ char *confirmation =
-			xasprintf("continuing without confirmation from machine %s:", *machine);
+	_cleanup_free_ char *machine = p->absent ? xstrdup(p->absent) : older_text_absent(p);
 
-		if (str_starts(p->message, fence) || str_starts(p->message, confirmation))
-			return true;
-	}
-	return false;
+	return machine && strv_contains(live->absent, machine);
 }
 
 static void add_to_tail(struct live *live, const char *line)
@@ -398,7 +389,7 @@ static void show(struct live *live, const struct progress *p)
 		free(steal(live->pull));
 	if (!line || repeats_absence(live, p) || (live->brief && p->kind == PROGRESS_PHASE))
 		return;
-	if (live->brief && is_output(p, line)) {
+	if (live->brief && is_output(p)) {
 		add_to_tail(live, line);
 		return;
 	}

@@ -136,7 +136,6 @@ static void add_removable(const struct status *status, const char *machine, cons
 	const struct remedies remedies = readiness_remedies(&status->workload, machine);
 	_cleanup_free_ char *volumes = NULL, *offers = remedies.data;
 	const char *lead = offers ? "; for its other instances," : "if it is dead,";
-	_cleanup_free_ char *failover = xasprintf("`ployzctl failover %s`", machine);
 	const bool has_failover = snapshot_all_have(status->snapshot, FEATURE_FAILOVER);
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
@@ -146,8 +145,8 @@ static void add_removable(const struct status *status, const char *machine, cons
 	if (offers)
 		strbuf_printf(&steps, "if it is dead, %s", offers);
 	if (has_failover && (remedies.heal || remedies.drain)) {
-		if (!offers || !strstr(offers, failover))
-			strbuf_printf(&steps, "%s run %s", lead, failover);
+		if (!remedies.has_failover)
+			strbuf_printf(&steps, "%s run `ployzctl failover %s`", lead, machine);
 	} else if (remedies.heal) {
 		strbuf_printf(&steps, "%s run `ployzctl heal --unreachable-for 0s`", lead);
 	} else if (remedies.drain) {

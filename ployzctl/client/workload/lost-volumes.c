@@ -17,7 +17,7 @@ static const struct volume_listed *standbys_on(const struct workload *workload, 
 
 /* `record` is NULL if it has been removed. */
 static char *offer_of(const struct workload *workload, const struct head *head, const char *volume,
-		      const struct head_volume *record, bool *ret_complete)
+		      const struct head_volume *record, bool *ret_complete, char ***offered)
 {
 	const struct release *release = map_get(&workload->releases, head->ns);
 	_cleanup_free_ struct copy_holder *machines =
@@ -29,6 +29,7 @@ static char *offer_of(const struct workload *workload, const struct head *head, 
 					    .machines = machines,
 					    .n_machines = workload->n_responses,
 					    .offsite = workload->offsite,
+					    .offered = offered,
 					    .offsite_unknown = workload->offsite_unknown,
 					    .names_failover = snapshot_all_have(workload->snapshot,
 										FEATURE_FAILOVER) };
@@ -56,7 +57,7 @@ static char *offer_of(const struct workload *workload, const struct head *head, 
 char *lost_volumes_offer(const struct workload *workload, const struct head *head,
 			 const struct head_volume *volume, bool *ret_complete)
 {
-	return offer_of(workload, head, volume->name, volume, ret_complete);
+	return offer_of(workload, head, volume->name, volume, ret_complete, NULL);
 }
 
 /* Returns a volume (borrowed) that the service's slots mount and the head lacks, or NULL. */
@@ -78,7 +79,7 @@ char *lost_volumes_offer_removed(const struct workload *workload, const struct h
 {
 	const char *volume = removed_mount(workload, head, service);
 
-	return volume ? offer_of(workload, head, volume, NULL, NULL) : NULL;
+	return volume ? offer_of(workload, head, volume, NULL, NULL, NULL) : NULL;
 }
 
 static bool may_be_mounted(const struct workload *workload, const struct head *head,
@@ -89,7 +90,7 @@ static bool may_be_mounted(const struct workload *workload, const struct head *h
 	return head->n_services && (!release || services_mount(release->manifest, volume->name));
 }
 
-char *lost_volumes_offers(const struct workload *workload, const char *machine)
+char *lost_volumes_offers(const struct workload *workload, const char *machine, char ***offered)
 {
 	_cleanup_(strv_freep) char **offers = NULL;
 
@@ -102,7 +103,8 @@ char *lost_volumes_offers(const struct workload *workload, const char *machine)
 
 			if (streq(volume->machine, machine) &&
 			    may_be_mounted(workload, head, volume))
-				offer = lost_volumes_offer(workload, head, volume, NULL);
+				offer = offer_of(workload, head, volume->name, volume, NULL,
+						 offered);
 			if (offer)
 				strv_push_unique(&offers, offer);
 		}

@@ -249,8 +249,11 @@ static void add_remedy(const struct service_case *s, const char *machine, struct
 
 struct remedies readiness_remedies(const struct workload *workload, const char *machine)
 {
-	struct remedies remedies = { .data = lost_volumes_offers(workload, machine) };
+	_cleanup_(strv_freep) char **offered = NULL;
+	_cleanup_free_ char *failover = xasprintf("ployzctl failover %s", machine);
+	struct remedies remedies = { .data = lost_volumes_offers(workload, machine, &offered) };
 
+	remedies.has_failover = strv_contains(offered, failover);
 	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
 		const struct head *head = workload->snapshot->heads[i].head;
 

@@ -2,6 +2,7 @@
 #include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/rules/fallback.h"
+#include "lib/model/rules/older-reasons.h"
 
 bool workload_covers(const struct workload *workload, const char *ns)
 {
@@ -79,11 +80,11 @@ const struct service *workload_spec(const struct workload *workload, const struc
 					    : NULL;
 }
 
-/* The second text is that of curl and wget with a time limit of their own. */
+/* The text is that of curl and wget with a time limit of their own. */
 bool workload_is_slow(const struct instance *instance)
 {
 	return instance && instance->unhealthy && instance->reason &&
-	       (strstr(instance->reason, REASON_NO_ANSWER) ||
+	       (instance_has_cause(instance, INSTANCE_TIMED_OUT) ||
 		strstr(instance->reason, "timed out"));
 }
 

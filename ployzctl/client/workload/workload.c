@@ -31,10 +31,12 @@ static void take_unadopted(const struct workload *workload, const char *machine,
 		if (!runs && (fact->finished || fact->state > INSTANCE_UNREADY))
 			continue;
 		free(steal(instance->started));
-		free(instance->reason);
-		instance->reason =
-			xstrdup(runs ? "it runs, but is not probed until agentd reaches the store"
-				     : "it does not run, and agentd waits for the store");
+		instance_set_reason(
+			instance,
+			(struct instance_reason){
+				.text = runs ? "it runs, but is not probed until agentd reaches "
+					       "the store"
+					     : "it does not run, and agentd waits for the store" });
 		if (!runs)
 			instance->state = INSTANCE_UNREADY;
 	}

@@ -140,6 +140,7 @@ bool readiness_is_healable(const struct service *service);
 /* What would bring back the services of a dead machine. */
 struct remedies {
 	char *data; /* the steps that continue on other copies, or NULL; the caller owns them */
+	bool has_failover; /* `data` names `ployzctl failover` */
 	bool heal, drain;
 };
 struct remedies readiness_remedies(const struct workload *workload, const char *machine);
@@ -163,8 +164,8 @@ char *lost_volumes_offer_removed(const struct workload *workload, const struct h
 /* Whether a volume may be lost, so that the next steps depend on its copies. */
 bool lost_volumes_need_copies(const struct workload *workload);
 /* Returns the steps that continue on other copies of the volumes of a machine that does not answer,
- * or NULL. The caller owns the result. */
-char *lost_volumes_offers(const struct workload *workload, const char *machine);
+ * or NULL. The caller owns the result. Their commands are appended to *offered. */
+char *lost_volumes_offers(const struct workload *workload, const char *machine, char ***offered);
 
 /* --- volume-loss.c (pure): what the cluster loses with a machine */
 struct volume_loss {

@@ -3,6 +3,7 @@
 
 #include "lib/model/cluster/store.h"
 #include "ployzctl/cluster/store/store.h"
+#include "ployzctl/core/older.h"
 
 #define COMPACT_KEEP "16"
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every
@@ -177,15 +178,14 @@ const struct verb_options options_store_accept = { accept_rows, sizeof(struct st
 static int ask_accept(struct ployzctl *ctl, const struct store_accept_request *request,
 		      struct store_accepted **ret, struct failure *failure)
 {
-	static const char elsewhere[] = "add --machine ";
 	const int r =
 		await_answer(ctl, SUBJECT_STORE_ACCEPT, request, STORE_CHANGE_USEC, ret, failure);
 	_cleanup_free_ char *name = NULL;
 
-	if (r >= 0 || ctl->options.machine || !failure->hint ||
-	    !str_starts(failure->hint, elsewhere))
+	older_text_failure(failure);
+	if (r >= 0 || ctl->options.machine || !failure->machine)
 		return r;
-	name = xstrdup(failure->hint + strlen(elsewhere));
+	name = steal(failure->machine);
 	failure_clear(failure);
 	return await_machine(ctl, SUBJECT_STORE_ACCEPT, names_id(ctl, name) ?: name, request,
 			     STORE_CHANGE_USEC, ret, failure);

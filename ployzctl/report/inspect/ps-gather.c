@@ -14,9 +14,9 @@ static void add(struct ps_listing *listing, const char *machine, const struct in
 	row->instance = codec_copy(&instance_schema, instance);
 	row->unknown = state.unknown;
 	if (state.unknown) {
-		free(row->instance->reason);
 		free(steal(row->instance->since));
-		row->instance->reason = xstrdup(state.reason);
+		instance_set_reason(row->instance,
+				    (struct instance_reason){ .text = state.reason });
 		return;
 	}
 	/* The engine does not record when the state changed, so the time comes from the facts. */

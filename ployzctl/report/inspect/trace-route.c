@@ -326,6 +326,8 @@ void trace_choose(const struct view *view, const struct trace_url *url, struct c
 	ret->served = find(&served, ret);
 	wanted = find(&all, &(struct choice){ 0 });
 	ret->refusal = wanted.route ? refusal_of(&all, wanted) : NULL;
+	if (wanted.route)
+		free(claims_judge(all.view, wanted.head, wanted.route, &ret->unclaimed));
 	if (ret->refusal)
 		ret->refused = wanted;
 	if (ret->passed || url->scheme == URL_TCP ||

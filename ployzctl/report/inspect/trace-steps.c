@@ -1,6 +1,7 @@
 /* Judges each step of a request, from its route to the probes of its instances (pure). */
 #include "lib/model/gateway/pause.h"
 #include "lib/model/gateway/tls.h"
+#include "lib/model/rules/older-reasons.h"
 #include "ployzctl/report/inspect/inspect.h"
 #include "ployzctl/report/inspect/trace.h"
 
@@ -122,9 +123,8 @@ static void check_refused_route(struct judging *j)
 	_cleanup_free_ char *reason = next_strip(choice->refusal, claim);
 
 	add(j, j->route ? TRACE_WARNING : TRACE_FAILED,
-	    next_of_hint(streq(reason, choice->refusal)
-				 ? "correct the route or the grant, and deploy again"
-				 : claim),
+	    next_of_hint(choice->unclaimed ? claim
+					   : "correct the route or the grant, and deploy again"),
 	    "route %s of namespace %s is not served: %s", choice->refused.route->key,
 	    choice->refused.head->ns, reason);
 }
@@ -416,14 +416,14 @@ static bool takes_requests(const struct slot_state *state)
 	return state->ready && !state->last->finished;
 }
 
-/* After an exit, an instance is unready too, and its reason begins with how the process ended. */
+/* Excludes an instance whose process has exited, because that one is unready too. */
 static bool awaits_probe(const struct slot_state *state)
 {
 	const struct instance *last = state->last;
 
 	return last && !state->unknown &&
 	       (last->state == INSTANCE_STARTING || last->state == INSTANCE_UNREADY) &&
-	       !(last->ended && last->reason && str_starts(last->reason, last->ended));
+	       !instance_has_cause(last, INSTANCE_EXITED);
 }
 
 static const struct problem *problem_of(const struct problem_list *problems, const char *instance)

@@ -32,6 +32,7 @@ struct choice {
 	struct chosen_route served;
 	struct chosen_route refused; /* a route that would be chosen if it were served */
 	char *refusal;		     /* why it is not served */
+	bool unclaimed;		     /* `refusal` ends with NEXT_CLAIM */
 	const char *closed_by;	 /* the host's owner, if it keeps the URL from another namespace */
 	const char *certificate; /* the host whose certificate the request needs, or NULL */
 	bool upgraded;		 /* a request without TLS is redirected to HTTPS */

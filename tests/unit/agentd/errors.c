@@ -197,6 +197,7 @@ static void removed_from_outside(void)
 	pass(SECOND);
 	engine_die(WEB, 3);
 	settle();
+	has_cause(INSTANCE_EXITED, "an exit is published as the cause");
 	engine_remove(WEB);
 	settle();
 	has_reason(REASON_REMOVED ": its process ended with exit code 3",

@@ -37,6 +37,7 @@ static void hanging_probe(void)
 	is_asked(WEB "/exec", 5, "two commands that hang are each followed by a kill");
 	is_state(WEB, "unready", "the instance becomes unready");
 	has_reason("no answer within 1", "with the reason");
+	has_cause(INSTANCE_TIMED_OUT, "and with its cause");
 	pass(1800 * SECOND);
 	before = count(engine.asked.text, WEB "/exec");
 	ok(before > 5 && before <= 11, "commands that cannot be killed become rare: %zu", before);

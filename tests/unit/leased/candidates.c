@@ -477,7 +477,14 @@ static const struct script_row rows[] = {
 	  "\"service\":\"web\",\"deploy\":\"d2\",\"state\":\"failed\","
 	  "\"reason\":\"a; b is full; free it, then deploy again\"}}\n"
 	  "state hint free it, then deploy again" },
-	{ "a full disk is not blamed on the service",
+	{ "agentd's hint is the next step, whatever its words are",
+{ .manifest = WEB, .plan = TWO_ON_M1 },
+"enter start\n"
+"< m1 start {\"instance\":{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\","
+"\"service\":\"web\",\"deploy\":\"d2\",\"state\":\"failed\","
+"\"reason\":\"a; rename it\",\"cause\":\"other\",\"hint\":\"rename it\"}}\n"
+"state hint rename it" },
+{ "a full disk is not blamed on the service",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"
 	  "< m1 start {\"instance\":{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\","
