@@ -53,6 +53,9 @@ static bool is_needed(const struct task *task, const struct secret_version *vers
 
 	if (!key || version == secret_version(certd->vault.gateway, 0))
 		return key || holders;
+	/* Keeps the version while an entry cannot be decoded, because its routes may use it. */
+	if (certd->view.errors.count)
+		return true;
 	for (struct map_item *i = NULL; (i = map_next(&certd->vault.entries, i));) {
 		const char *colon = strchr(i->key, ':');
 
