@@ -1,7 +1,7 @@
 /* Follow: reads the store, and passes its entries to the network, policy, filter and probe code. */
 #include "agentd/agentd.h"
 #include "agentd/output/kept.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {

@@ -12,7 +12,7 @@
 #include <sys/queue.h>
 
 #include "agentd/agentd.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 #define RESEALS_MAX 64 /* requests in progress; each holds a secret of up to 4 MB */
 #define HEAD_USEC (3 * 1000000ULL)

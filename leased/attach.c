@@ -6,7 +6,7 @@
  * sweep appends one, which fences a late commit. If the record is older than the opening entry, the
  * log is searched for that entry. */
 #include "leased/leased.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 struct attaching {
 	LIST_ENTRY(attaching) entry;

@@ -4,7 +4,7 @@
  * ones, and restores the limit. Every namespace keeps its head and manifest: the last entry of a
  * subject is never dropped, and manifests are kept back to the one that the head refers to. If a
  * compaction is interrupted, bootstrap.c raises the limits again. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "meshd/integrity/integrity.h"
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"

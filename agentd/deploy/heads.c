@@ -2,7 +2,7 @@
  * numbered, so that a caller can wait for a read that began after its request. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 struct heads {
 	struct agentd *agentd;

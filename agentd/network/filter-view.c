@@ -1,7 +1,7 @@
 /* Filter view (pure): extracts all machines' containers and their services' access rules from the
  * store's entries. */
 #include "agentd/network/network.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 #define LONG_LIST 8 /* instances */
 

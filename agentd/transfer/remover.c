@@ -2,7 +2,7 @@
  * after the request arrived, has no use for that copy, and the copy is the one that was shown. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 struct remover {
 	LIST_ENTRY(remover) entry;

@@ -5,7 +5,7 @@
  * it was written. Of two conflicting new claims, the one with the lower sequence wins. */
 #include "leased/rollout/rollout.h"
 
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "lib/store/streams.h"
 
 enum claiming_state { CLAIMING_READ, CLAIMING_WRITE, CLAIMING_VERIFY };

@@ -1,6 +1,6 @@
 /* Tracks a rollout's reads and compare-and-set writes. */
 #include "leased/rollout/rollout.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 void read_clear(struct store_read *read)
 {

@@ -1,6 +1,7 @@
 /* Subjects, requests and endpoints on NATS. It may use base/, crypto/, codec/ and model/.
  *
  *   subjects    every subject, stream and bucket
+ *   head-decode decodes the head on a subject; one that it refuses is unknown, and never absent
  *   scope       what an operator may request
  *   handoff     messages from the threads of nats.c to the loop
  *   distance    the round trip that time limits allow for

@@ -6,7 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/model/namespace/namespace.h"
 #include "lib/store/bucket.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "lib/store/lease.h"
 
 struct lease_breaking {

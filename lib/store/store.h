@@ -11,7 +11,6 @@
  *   lease       leases: observed, held, broken
  *   yield       interrupts a scheduled refresh that holds a lease
  *   projection  the last entry of every subject, kept fresh from the store
- *   head-decode the decoder for heads; a head that it refuses is unknown, and never absent
  *   view        the last decodable entry of every subject, decoded
  *   claims      which routes of a view are served, and which hosts have TLS
  *   waiters     requests that wait for a watermark

@@ -2,7 +2,7 @@
 #include "lib/store/timetable.h"
 
 #include "lib/base/str.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 static struct timetable_row *row_of(struct timetable *timetable, const char *name)
 {

@@ -9,7 +9,7 @@
 #include "lib/model/gateway/trust.h"
 #include "lib/model/manifest/policy.h"
 #include "lib/model/namespace/instance.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 struct kind {
 	enum subject_id subject;

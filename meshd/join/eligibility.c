@@ -1,7 +1,7 @@
 /* Refuses a new machine that lacks a feature which a committed revision uses. Its gateway and its
  * agentd would ignore that part of the revision. */
 #include "lib/model/gateway/trust.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "meshd/join/join.h"
 
 struct eligibility {

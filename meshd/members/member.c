@@ -1,6 +1,6 @@
 /* Decides whether a machine or a region may be changed, and builds its next record (pure). */
 #include "lib/model/rules/domain.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "meshd/members/members.h"
 
 #include <ctype.h>

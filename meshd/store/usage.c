@@ -3,7 +3,7 @@
  * The sizes come from consumers that deliver only headers, so no payload crosses the bus; only the
  * last heads and route claims are read in full. Results are not cached, but concurrent requests
  * share one measurement. A brief answer has only the streams, and needs no such consumer. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "meshd/store/store.h"
 #include "meshd/meshd.h"
 

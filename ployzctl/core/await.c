@@ -1,5 +1,5 @@
 /* Runs the session's loop until an answer has arrived. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "lib/store/streams.h"
 #include "ployzctl/core/core.h"
 

@@ -2,7 +2,7 @@
  * the local mirrors. */
 #include "lib/model/cluster/alert.h"
 #include "lib/model/gateway/trust.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/core/core.h"
 
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,

@@ -1,5 +1,5 @@
 /* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/client/deploy/brief.h"
 
 #define TICK_USEC 1000000ull /* redraw interval of the animated display */

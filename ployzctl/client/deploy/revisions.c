@@ -1,5 +1,5 @@
 /* Reads a namespace's revisions from its log entries, and their releases from PLOYZ_MANIFESTS. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 /* --- the list (pure) */

@@ -1,7 +1,7 @@
 /* Plans, submits and follows the deploys of a drain or rebalance, several namespaces at a time.
  * The failure of one namespace does not end the session. */
 #include "lib/model/manifest/privileges.h"
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/cluster/machines/drain.h"
 #include "ployzctl/core/older.h"
 

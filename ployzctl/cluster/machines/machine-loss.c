@@ -1,6 +1,6 @@
 /* Keeps `ployzctl machine rm` from giving up a volume, a snapshot or a standby without naming it.
  */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/cluster/machines/machines.h"

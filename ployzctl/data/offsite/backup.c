@@ -1,6 +1,6 @@
 /* `ployzctl offsite backup`: saves the namespaces, then the log and the catalogue, and then removes
  * the backups that are no longer kept. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "ployzctl/data/offsite/save.h"
 
 #define RECIPIENT_LOG "backup" /* as record_list_seal() names it */

@@ -1,5 +1,5 @@
 /* Tests that a head that cannot be decoded is unknown, and that a view keeps the previous one. */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 #include "lib/store/view.h"
 
 #include "tests/tap.h"

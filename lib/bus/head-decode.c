@@ -1,5 +1,5 @@
 /* Decodes the heads in the log, and compares each with its subject (pure). */
-#include "lib/store/head-decode.h"
+#include "lib/bus/head-decode.h"
 
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
