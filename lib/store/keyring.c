@@ -33,7 +33,8 @@ static void take_member(struct keyring *keyring, const char *id, struct member *
 		member_free(member);
 }
 
-/* As in the check of a request, the subject names the operator, not the entry. */
+/* Takes the operator's name from the subject and not from the entry, as the check of a request
+ * does. */
 static void take_operator(struct keyring *keyring, const char *name, struct operator_record *record)
 {
 	if (record) {
@@ -117,8 +118,9 @@ const struct operator_record *keyring_operator_of(const struct keyring *keyring,
 	const struct machine_facts *facts = map_get(&keyring->facts, machine);
 	const struct operator_record *record = keyring_operator_on(keyring, machine);
 
-	/* A machine cannot keep the operator that is named after it by changing its facts. One that
-	 * has never signed in has no facts, and no operator. */
+	/* Prefers the operator that is named after the machine, so that the machine cannot save
+	 * that operator from removal by changing its facts. A machine without facts has never
+	 * signed in, and has no operator. */
 	if (facts && keyring_operator(keyring, machine))
 		return keyring_operator(keyring, machine);
 	if (!facts || !record || !facts->own_operator)

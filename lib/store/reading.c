@@ -70,7 +70,8 @@ static void stop(struct store_reading *reading)
 	}
 }
 
-/* The first source that fails is reported, whichever has answered first. */
+/* Ends the reading when its result is known. Reports the first failure in the order of the sources,
+ * not in the order of the answers. */
 static void step(void *userdata)
 {
 	struct store_reading *reading = userdata;

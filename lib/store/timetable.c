@@ -136,9 +136,9 @@ const struct schedule_state *timetable_state(const struct timetable_row *row)
 	return schedule && row->state && streq(row->state->id, schedule->id) ? row->state : NULL;
 }
 
-/* Returns the entry that has paused or resumed the schedule last. What was decided for one
- * namespace or branch does not hold for the next one with its name, nor for a job that a restore
- * has added again. */
+/* Returns the entry that has paused or resumed the schedule last. Ignores a job's stored entry if
+ * the entry is for an earlier namespace or branch with the same name, or if a restore has added the
+ * job again since. */
 static const struct schedule_record *decisive(const struct timetable_row *row)
 {
 	if (row->job && !(row->stored && streq(row->stored->branch, row->job->branch) &&

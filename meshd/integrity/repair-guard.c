@@ -1,7 +1,8 @@
 /* Decides whether a repair may empty a store (pure). */
 #include "meshd/integrity/repair-guard.h"
 
-/* The store forgets its votes and its log, so all others must have every entry. */
+/* Refuses if this store leads a stream or another replica is not current, because the emptied store
+ * loses its votes and its log. */
 int repair_guard(const struct quorum *quorum, const char *own, const struct poll *poll,
 		 struct failure *failure)
 {

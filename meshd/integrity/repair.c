@@ -11,7 +11,7 @@
 /* How long a leader may be behind before it counts as damaged; a new leader can lag briefly. */
 #define BEHIND_USEC 10000000ull
 #define STEP_DOWN_USEC 3000000ull /* between two requests to step down */
-/* If all stores are contradicted, elections must not go on for ever. */
+/* Limits the requests to step down, so that the elections end if all stores are contradicted. */
 #define STEP_DOWNS_MAX 4
 
 bool repair_has_stable_seat(const struct meshd *meshd)
@@ -108,7 +108,8 @@ static bool leads(const struct meshd *meshd, const struct damage_mark *mark, enu
 	       streq(meshd->poll->store[id].leader, meshd->machine);
 }
 
-/* Blocks for at most 1 s. */
+/* Asks this machine's store to give up the leadership of its damaged streams. Blocks for at most 1
+ * s. */
 static void step_down(struct meshd *meshd)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -204,8 +205,8 @@ static bool take_objection(struct meshd *meshd, const char *witness,
 	return true;
 }
 
-/* The note records that a restart is due until it has been requested, so a meshd that is killed in
- * between repeats the request. Returns 0, or a negative errno with `failure` set. */
+/* Restarts the store, and only then clears `store_outdated` in the note, so that a meshd that is
+ * killed in between repeats the restart. Returns 0, or a negative errno with `failure` set. */
 static int restart_store(struct meshd *meshd, struct failure *failure)
 {
 	struct quorum_note *note = NULL;
@@ -241,8 +242,9 @@ void repair_polled(struct meshd *meshd)
 	announce(meshd);
 }
 
-/* While the store is contradicted, that error has the next step. An objection may be known here
- * for longer than its machine reports it. */
+/* Reports the store's damage, unless meshd already reports an error with its own next step. Reports
+ * another machine's objection instead of advising a repair, because the objection can remain here
+ * after that machine has stopped reporting it. */
 void repair_check(const struct meshd *meshd, struct problem_list *list)
 {
 	_cleanup_(failure_clear) struct failure objection = FAILURE_INIT;

@@ -46,7 +46,8 @@ void scrub_free(struct tracker *tracker)
 	free(scrub);
 }
 
-/* The first answer is that of this machine's store. A single store is not asked. */
+/* Asks each store for the state of its replicas, with this machine's store first in the batch.
+ * Sends no request if there is only one store. */
 static void ask_stores(struct scrub *scrub, loop_fn then)
 {
 	const struct quorum *quorum = scrub->meshd->tracker->note->current;
@@ -202,7 +203,8 @@ static void on_counted(void *userdata)
 		ask_stores(scrub, on_counted_again);
 }
 
-/* Blocks for at most 1 s. Without a connection the requests fail, and the attempt is repeated. */
+/* Begins an attempt. Blocks for at most 1 s. Without a connection the requests fail, and the
+ * attempt is repeated. */
 static void attempt(void *userdata)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -214,7 +214,8 @@ static void answer(struct bus_call *call, _unused_ void *request, void *userdata
 		bus_call_ok(call, NULL);
 }
 
-/* A migration is reported at once: it waits for the deploys that hold a lease. */
+/* Skips the check and reports a migration at once, because the migration waits for the deploys that
+ * hold a lease. */
 void verify_serve(struct bus_call *call, void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;

@@ -13,7 +13,8 @@ static void free_objection(void *objection)
 	objection_free(objection);
 }
 
-/* The last poll may be older than the mirror's last entry. */
+/* Advances `known` to the mirror's last entry, because the last poll may be older than that
+ * entry. */
 static void add_tail(struct marker *known, const struct tail *tail)
 {
 	const struct lost_entries *entries = tail ? tail->entries : NULL;

@@ -20,7 +20,8 @@ static bool has_lasted(const struct uplink_state *state, uint64_t since, uint64_
 	return since && state->polled >= since + usec;
 }
 
-/* If the used store serves its own machine, it is only slow. */
+/* Chooses no other store while the used store serves its own machine, because the used store is
+ * then only slow. */
 const struct uplink_store *uplink_choose_working(const struct uplink_state *state)
 {
 	if ((state->used && state->used->served) ||

@@ -14,7 +14,8 @@
 #define FRESH_USEC 4000000ULL /* how long after its poll a move may begin */
 #define IDLE_BYTES 64	      /* a link that sends less between two ticks carries only pings */
 #define DELAY_PER_MACHINE_USEC 500000ULL
-/* A follower answers its leader every second, and lags briefly after each write. */
+/* The limits within which a follower counts as current. A follower answers its leader every second,
+ * and lags briefly after each write. */
 #define FOLLOWER_SILENT_USEC 3000000
 #define FOLLOWER_LAG_MAX 100
 
@@ -121,8 +122,9 @@ static void move(struct uplink *uplink, const struct uplink_store *to, const cha
 	report(uplink, connection_close(&uplink->link));
 }
 
-/* The bus knows only the stores with which it was started, and those that its store advertises. A
- * store that is cut off advertises no others. */
+/* Moves the link away from a failing store. Restarts the bus once if an earlier move had no effect,
+ * because the bus may not know the target: the bus knows only the stores with which it was started
+ * and those that its store advertises, and a store that is cut off advertises none. */
 static void escape(struct uplink *uplink, const struct uplink_store *to)
 {
 	if (uplink->missed && !uplink->restarted) {
@@ -135,8 +137,9 @@ static void escape(struct uplink *uplink, const struct uplink_store *to)
 	move(uplink, to, "has a quorum");
 }
 
-/* Requests to a lost machine fail at once only when its link is closed. A listing searches all
- * connections of the kernel, so it is made only while a machine does not answer. */
+/* Closes the local store's dead connections, so that requests to a lost machine fail at once. Lists
+ * the connections only while a machine does not answer, because a listing searches all connections
+ * of the kernel. */
 static void close_dead_peers(struct uplink *uplink)
 {
 	_cleanup_(connections_clear) struct connections found = { 0 };
@@ -153,7 +156,8 @@ static void close_dead_peers(struct uplink *uplink)
 			report(uplink, connection_close(&found.all[i]));
 }
 
-/* A link is given up only for a store that has just accepted a connection from this machine. */
+/* Opens a test connection to the store, because the link moves only to a store that has just
+ * accepted a connection from this machine. */
 static void trial_begin(struct uplink *uplink, const struct uplink_store *store)
 {
 	_cleanup_free_ char *overlay = overlay_of_key(store->ranked.seat->public_key);
@@ -332,7 +336,8 @@ static void rank_stores(struct uplink *uplink)
 		state->stores[i].ranked = ranked[i];
 }
 
-/* A migration has closed every link, so the choice of the next store interrupts nothing. */
+/* Moves the link to the preferred store at once when one store has become several. The move
+ * interrupts nothing, because the migration has closed every link. */
 void uplink_noted(struct uplink *uplink)
 {
 	const struct uplink_store *best = NULL;

@@ -69,7 +69,8 @@ void status_check_hosts(const struct status *status, struct problem_list *proble
 	if (!needed)
 		return;
 	hosts_look_up(snapshot, &addresses);
-	/* Nothing else would show that a site is down. */
+	/* Warns of unanswered lookups if a machine was removed, because no other check would show
+	 * that a host still has that machine's address. */
 	if (any_removed)
 		hosts_warn_of_unanswered(&addresses);
 	offer_ipv6(&addresses, lacking, notes);

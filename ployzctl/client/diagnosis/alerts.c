@@ -45,7 +45,8 @@ void status_alert_problems(const struct status *status, struct problem_list *pro
 	_cleanup_(alert_report_freep) struct alert_report *report =
 		snapshot->n_alerts ? newest_report(status) : NULL;
 
-	/* Without the store, the machine that runs the checks may be out of reach. */
+	/* Reports idle checks only while the store answers, because the machine that runs the
+	 * checks may otherwise be out of reach. */
 	if (snapshot->n_alerts && !snapshot->mirror && (!report || report->idle_ms > IDLE_MS))
 		problem_add(
 			problems, PROBLEM_ALERTS_UNCHECKED, NULL,

@@ -104,7 +104,7 @@ static bool same_instance(struct relation r)
 	return r.effect->state.last && r.effect->state.last == r.cause->state.last;
 }
 
-/* The replicas or the routes of one service have the same fault. */
+/* Whether an earlier problem of the same service has the same next step, and so the same fault. */
 static bool same_step(struct relation r)
 {
 	return r.cause < r.effect && !r.cause->cause && same_service(r) &&
@@ -143,7 +143,8 @@ static bool has_no_room(struct relation r)
 	return same_machine(r) && !r.cause->problem->advisory && !is_older;
 }
 
-/* An instance that has ended needs its own step also when there is room again. */
+/* Whether a full disk that agentd reports explains the instance's problem. Excludes an instance
+ * that has ended, because that instance needs its own step even when there is room again. */
 static bool engine_has_no_room(struct relation r)
 {
 	return streq(r.cause->problem->daemon, "agentd") && !r.effect->state.unknown &&
@@ -162,7 +163,8 @@ static bool is_other_end(struct relation r)
 	       !status_reaches(r.all->status, r.effect->machine, r.cause->machine);
 }
 
-/* A machine that others reach is silent because the stores cannot pass requests on. */
+/* Whether a broken link between the stores explains why a machine that may be reachable answers no
+ * requests. */
 static bool is_behind_link(struct relation r)
 {
 	const struct response *response =
@@ -212,8 +214,9 @@ static bool store_has_no_room(struct relation r)
 	       streq(r.cause->problem->daemon, "meshd");
 }
 
-/* The check's own finding stands for those of the daemons. No machine or link is the cause if the
- * only store is local, or on a machine that answers echoes. */
+/* Whether the cause explains why the store is unreachable. Of the reports of an unreachable store,
+ * only ployzctl's own counts as a cause. No machine or link is the cause if the only store is
+ * local, or on a machine that answers echoes. */
 static bool stops_store(struct relation r)
 {
 	const struct status *status = r.all->status;
@@ -277,7 +280,8 @@ static bool may_call(struct relation r)
 	return false;
 }
 
-/* An instance that is not ready gets no requests while another one is. */
+/* Whether the instance's problem can explain the route's errors. An unready instance cannot while
+ * another replica is ready, because the unready instance then gets no requests. */
 static bool fails_requests(struct relation r)
 {
 	return (same_service(r) || may_call(r)) &&
@@ -400,8 +404,8 @@ static const enum problem_kind *const leading[] = {
 	      PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_ROUTE_INCOMPLETE),
 };
 
-/* After a loss in the store, other steps are refused or rest on it. Its step must therefore be the
- * first one, also where a site is down. */
+/* Replaces the next step of each site's problem with the repair of the store if the store has lost
+ * data, because other steps would be refused or would use the incomplete data. */
 static void defer_to_loss(const struct findings *all)
 {
 	const struct problem *loss = NULL;

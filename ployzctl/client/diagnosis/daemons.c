@@ -112,7 +112,8 @@ char *status_store_summary(const struct status *status)
 
 	if (!quorum)
 		return NULL;
-	/* While the store is unreachable, a machine that does not answer may still be running. */
+	/* Does not count the running stores while the store is unreachable, because a machine that
+	 * does not answer may then still be running. */
 	if (status->snapshot->mirror && quorum_size(quorum) > 1)
 		return xasprintf("the store runs on %s; this machine cannot use it", seats);
 	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
@@ -163,7 +164,8 @@ static void add_removable(const struct status *status, const char *machine, cons
 		    detail, volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
-/* For a machine that does not answer while the store works, and that may be reached. */
+/* Returns the step for a machine that does not answer although the store works and the machine may
+ * be reachable. */
 static struct next_step silent_step(const struct status *status, const struct liveness *liveness)
 {
 	_cleanup_free_ char *witnesses = machines_phrase(liveness->silent);
@@ -220,7 +222,8 @@ static void add_unreachable(const struct status *status, const char *machine,
 		seat ? xasprintf(" (it runs one of the %zu stores)", quorum->n_seats) : NULL;
 	_cleanup_free_ char *recovery = recovery_of(status);
 
-	/* The machine runs, and the path is reported with its own cure. */
+	/* Skips a machine behind a path that drops large packets, because the machine runs and the
+	 * path is reported as a separate problem. */
 	if (strv_contains(status->workload.narrow, machine))
 		return;
 	if (self && self->life_cycle == MACHINE_REMOVED)
@@ -406,7 +409,8 @@ static bool take_names(const json_t *object, const char *key, char ***names)
 	return json_array_size(list) > 0;
 }
 
-/* A reload executes HAProxy again, and drops no connection. */
+/* Notes the units that still run files which an update has replaced. Advises only a reload for the
+ * gateway, because a reload executes HAProxy again, and drops no connection. */
 static void note_libraries(const struct status *status, const char *machine,
 			   struct problem_list *notes)
 {
@@ -461,7 +465,7 @@ void status_restart_notes(const struct status *status, struct problem_list *note
 	_cleanup_(strv_freep) char **machines = NULL;
 
 	note_signals(status, notes);
-	/* A development cluster has no units. */
+	/* Skips the notes about units in a development cluster, which has no units. */
 	if (status->ctl->context.logs)
 		return;
 	for (size_t i = 0; i < status->n_observed; i++)

@@ -13,9 +13,9 @@ static const struct observed *leased_of(const struct status *status, const char 
 	return NULL;
 }
 
-/* The snapshot was read before leased answered, and the record was read afterwards. A deploy has
- * therefore lost its executor if it is in the snapshot, missing from the answer, and unfinished
- * according to the record. */
+/* Whether the deploy has lost its executor: the deploy is in the snapshot, missing from leased's
+ * answer, and unfinished according to the record. The conclusion is safe because these three were
+ * read in that order. */
 static bool is_orphan(const struct status *status, const struct deploy *record)
 {
 	const struct snapshot_head *at = snapshot_head(status->snapshot, record->ns);
@@ -209,7 +209,8 @@ static bool is_stopped_by_deploy(const struct status *status, const struct head 
 	       status_age_usec(status, state.last->since) < STOPPED_USEC;
 }
 
-/* leased begins the restart when the deploy that has made it necessary ends. */
+/* Whether a restart is running or about to begin. An unfinished deploy counts, because leased
+ * begins the restart when that deploy ends. */
 static bool is_restarting(const struct status *status, const struct head *head)
 {
 	const struct deploy *record = record_of(status, head->deploy);

@@ -24,7 +24,8 @@ bool figures_exist(const struct head_route *route)
 
 char *figures_remedy(const struct head_route *route)
 {
-	/* The translator of Compose files names a port after its number. */
+	/* Recognises a Compose file by a port named `tcp-NUMBER`, because the translator of Compose
+	 * files generates such names. */
 	const bool compose = str_starts(route->port, "tcp-");
 	const char *open = compose ? "x-ployz: {" : "", *close = compose ? "}" : "";
 

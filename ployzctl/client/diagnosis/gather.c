@@ -9,7 +9,7 @@
 #include "ployzctl/client/diagnosis/traffic.h"
 #include "ployzctl/core/older.h"
 
-/* `doctor` must report a hung daemon or store within 5 s. */
+/* The timeout of the requests of `doctor`, which must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
 #define INDEX_USEC 1000000ull	      /* without the index, all records are read */
@@ -36,7 +36,8 @@ static void requests_clear(struct requests *requests)
 
 /* --- asking */
 
-/* If the store is unreachable, the other requests would only report the same outage again. */
+/* Whether `doctor` leaves out the requests that need the store. While the store is unreachable,
+ * those requests would only report the same outage again. */
 static bool asks_only_daemons(const struct status *status)
 {
 	return status->doctor && status->snapshot->mirror;
@@ -55,7 +56,9 @@ static bool has_tls(const struct snapshot *snapshot)
 	return false;
 }
 
-/* An older machine lacks the last two, and its store passes no request to another machine's. */
+/* Asks each daemon for its status. Leaves out certd or timerd if a member is too old to have that
+ * daemon, because the store of such a member passes on no request to that daemon on other machines
+ * either. */
 static void ask_daemons(struct status *status, char *const *machines, struct answers *answers)
 {
 	static const char *const daemons[] = { DAEMON_NAMES, "certd", "timerd" };
@@ -135,8 +138,8 @@ static void ask_all(struct status *status, struct requests *requests)
 	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes, usec);
 }
 
-/* The bus of an older machine refuses the subject, so this asks only after leased has offered it.
- */
+/* Asks for the index of the deploy records only after the local leased has offered the index,
+ * because the bus of an older machine refuses the subject. */
 static void ask_index(const struct status *status, struct requests *requests)
 {
 	const struct record_index_request request = { .history = status->extent == EXTENT_HISTORY,
@@ -375,7 +378,8 @@ static bool read_meanwhile(struct status *status)
 		return false;
 	}
 	read_schedules(status, true);
-	/* An unfinished restore may not have stored the settings yet. */
+	/* Reads the record of the backups even without the off-site settings, because an unfinished
+	 * restore may not have stored the settings yet. */
 	if (status_offsite_settings(status) ||
 	    snapshot_none_lacks(status->snapshot, FEATURE_RECOVERY))
 		read_offsite(status);

@@ -18,7 +18,8 @@ static bool is_silent(const struct status *status, const char *machine, const ch
 	return asked;
 }
 
-/* NULL stands for all machines. */
+/* Whether the check lacks the routes of the machine's gateway, or of all gateways if `machine` is
+ * NULL. */
 static bool lacks_routes(const struct status *status, const char *machine)
 {
 	bool lacks = status->snapshot->mirror;
@@ -33,7 +34,7 @@ static bool lacks_routes(const struct status *status, const char *machine)
 	return lacks;
 }
 
-/* Whether a machine that runs cannot tell what its gateway's visitors get. */
+/* Whether the state of the gateway is unknown on a machine that answers. */
 static bool lacks_gateway(const struct status *status)
 {
 	for (size_t i = 0; i < status->n_routes; i++) {

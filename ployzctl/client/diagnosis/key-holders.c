@@ -84,7 +84,8 @@ static bool check_operator(const struct keyring *keyring, const struct operator_
 	return true;
 }
 
-/* The key that `init` generated is on one machine, but older versions do not publish which. */
+/* Reports the key that `init` generated if no machine is known to have its scopes. That key is on
+ * one machine, but older versions do not publish which. */
 static void check_unpublished(const struct keyring *keyring, struct problem_list *list)
 {
 	for (struct map_item *i = NULL; (i = map_next(&keyring->operators, i));) {
@@ -164,7 +165,7 @@ static char *upgrade_first(const struct keyring *keyring)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	pairs_add(&needs, feature_name(FEATURE_SECRET_SEAL), "it");
-	/* A machine that does not answer is a problem of its own. */
+	/* Treats every member as answering, because another problem reports a silent machine. */
 	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
 		support_add(&support, i->key, keyring_features(keyring, i->key), true);
 	if (support_check(&support, &needs, &failure) == 0)

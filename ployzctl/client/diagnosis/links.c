@@ -29,7 +29,8 @@ static json_int_t count_in(const json_t *mesh, const char *key)
 	return json_integer_value(json_object_get(mesh, key));
 }
 
-/* An older meshd only counts the machines that it reaches. */
+/* Whether the meshd with this status reaches the machine. An older meshd reports only counts, so
+ * the result is then true only if that meshd reaches all machines. */
 static bool reaches(const json_t *mesh, const char *machine)
 {
 	const json_t *unreachable = json_object_get(mesh, "unreachable");
@@ -45,7 +46,8 @@ bool status_reaches(const struct status *status, const char *from, const char *t
 	return reaches(mesh_of(status, from), to);
 }
 
-/* A machine whose meshd answers is alive, so the report needs only the others. */
+/* Passes a meshd's report to the witnesses. Includes only the `unreported` machines, because a
+ * machine whose meshd answers is known to be alive. */
 static void take_report(struct witnesses *witnesses, const char *machine, const json_t *mesh,
 			char *const *unreported)
 {
@@ -310,7 +312,8 @@ bool status_stores_are_apart(const struct status *status)
 	return false;
 }
 
-/* Machines that do not answer are listed already, and do not count here. */
+/* Reports the broken links of older meshds, which only count the machines that they reach.
+ * Subtracts the machines that do not answer, because other problems report those machines. */
 static void add_older_problems(const struct status *status, struct problem_list *problems)
 {
 	json_int_t unreachable = 0;

@@ -122,8 +122,8 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 		problem_add(list, PROBLEM_TARGET_DISABLED, NULL,
 			    next_local("run `systemctl enable ployz.target`"),
 			    "ployz.target disabled: Ployz will not start at the next boot");
-	/* The path units that reload and restart the servers count against root's inotify
-	 * limits. */
+	/* Checks the inotify limits only as root, because the path units that reload and restart
+	 * the servers count against root's limits. */
 	if (geteuid() == 0)
 		check_inotify(list, CREDENTIALS);
 }

@@ -2,7 +2,8 @@
 #include "lib/model/cluster/nats-version.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
-/* An election after a start takes about 10 s. */
+/* How long a problem must last before the store counts as stuck. An election after a start takes
+ * about 10 s. */
 #define STUCK_USEC (30 * 1000000ULL)
 
 struct running_version {
@@ -43,7 +44,8 @@ static int compare_versions(const void *a, const void *b)
 			  ((const struct running_version *)b)->version);
 }
 
-/* An older meshd reports no versions. */
+/* Returns the running versions with their machines. Omits a machine with an older meshd, which
+ * reports no versions. */
 static struct running_versions find_versions(const struct status *status)
 {
 	struct running_versions versions = { NULL, 0 };
@@ -123,10 +125,11 @@ static bool lacks_member(const struct snapshot *snapshot, const struct quorum *q
 	return false;
 }
 
-/* A replica that has lost entries waits for a leader, and does not become one. A server reports
- * that only while it is connected to a majority. After another start, some of the empty streams may
- * elect a leader, so that the store answers, but has no members, or only the first ones. ployzctl
- * draws the conclusion, because the daemons of such a cluster cannot be upgraded. */
+/* Reports a store that a change of nats-server has emptied. One symptom is that all replicas wait
+ * for a leader, because a replica that has lost entries does not become one; a server reports the
+ * wait only while it is connected to a majority. The other symptom is a store that answers but
+ * lacks members, because empty streams may elect a leader after another start. The check is in
+ * ployzctl, because the daemons of such a cluster cannot be upgraded. */
 static void check_emptied(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);

@@ -51,8 +51,8 @@ static struct next_step overdue_step(const struct timetable_row *row)
 	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
 }
 
-/* A backup is overdue when a run after the last complete one has had its time. Returns when it was
- * due, or 0. */
+/* Returns when the first backup after the last complete one was due, if its grace period has
+ * passed, or else 0. */
 static int64_t overdue_since_s(const struct status *status)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
@@ -69,7 +69,7 @@ static int64_t overdue_since_s(const struct status *status)
 		return 0;
 	if (schedule)
 		grace_s = MIN2(grace_s, times_next(schedule->times, due_s) - due_s);
-	/* The first run that was due is still at work. */
+	/* The backup is not overdue while the first run that was due is still running. */
 	if (schedule && last && last->outcome == RUN_RUNNING && last->due_s <= due_s)
 		return 0;
 	return now_s > due_s + grace_s ? due_s : 0;
@@ -115,7 +115,8 @@ static bool replaces_data(const struct status *status, const struct unfinished_r
 	return false;
 }
 
-/* The machine whose loss has led to the restore may have returned. */
+/* Returns the step for an unfinished restore. Advises giving up first if the restore would replace
+ * present data, because the lost machine may have returned. */
 static struct next_step unfinished_step(const struct status *status,
 					const struct unfinished_restore *restore,
 					const struct head *head, const char *target)

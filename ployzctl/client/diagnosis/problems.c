@@ -10,8 +10,8 @@
 
 /* --- the store */
 
-/* `what` is not repeated if `error` begins with it. The log of `unit` is the next step unless the
- * store is the cause. */
+/* Reports a failed check if `error` is set. `what` is not repeated if `error` begins with it. The
+ * log of `unit` is the next step unless the store is the cause. */
 static void add_unread(const struct status *status, const char *check, const char *what,
 		       const char *error, const char *unit, struct problem_list *problems)
 {
@@ -121,7 +121,7 @@ static void protection_problems(const struct status *status, struct problem_list
 
 /* --- features */
 
-/* A machine can lack a feature that is in use after a downgrade. */
+/* Reports a machine that lacks a feature which is in use, as can happen after a downgrade. */
 static void feature_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct snapshot *snapshot = status->snapshot;

@@ -2,7 +2,8 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define REBOOT_USEC (REBOOT_MINUTES * 60000000ULL)
-/* After the boot, the containers start and the healing removes the replaced ones. */
+/* How long after the boot a reboot still explains problems. In that time the containers start, and
+ * the healing removes the replaced containers. */
 #define STARTING_USEC (90 * 1000000ULL)
 
 /* What the absence of one machine causes, there or elsewhere. */
@@ -50,8 +51,9 @@ bool reboot_explains(const struct status *status, const struct problem *problem)
 	const enum problem_kind kind = problem_kind_of(problem);
 	_cleanup_free_ char *machine = NULL;
 
-	/* The failure of another machine must be reported. Without the store, all others are
-	 * silent. */
+	/* Accepts only a reboot of the problem's own machine for these kinds, so that the failure
+	 * of another machine is reported. Without the store any reboot counts, because all other
+	 * machines are then silent. */
 	if (kind == PROBLEM_ENGINE_UNREACHABLE)
 		machine = xstrdup(problem->machine);
 	else if (kind == PROBLEM_MACHINE_UNREACHABLE || kind == PROBLEM_DAEMON_UNREACHABLE)

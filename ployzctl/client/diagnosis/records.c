@@ -13,8 +13,8 @@ bool rollout_listed(const json_t *status, const char *deploy)
 	return false;
 }
 
-/* The list of clean-ups that a deploy supersedes is written before the commit, so the list is valid
- * only if the commit succeeded. */
+/* Whether `later` has taken over the clean-up of `record`. Requires that `later` has committed,
+ * because its list `supersedes` is written before the commit. */
 static bool has_taken_over(const struct deploy *later, const struct deploy *record)
 {
 	return (later->phase == DEPLOY_CLEANUP_PENDING || later->phase == DEPLOY_DONE) &&

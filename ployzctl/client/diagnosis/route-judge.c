@@ -43,7 +43,8 @@ bool route_has_risen(const struct route_limits *limits, int64_t failures, int64_
 			 &(struct traffic_sum){ .requests = requests, .errors = failures }) > 0;
 }
 
-/* The failures must also exceed the usual ones by three standard deviations. */
+/* Whether the failures clearly exceed the limit, and also exceed the usual failures by three
+ * standard deviations. */
 static bool is_decisive(const struct measure *measure, const struct traffic_sum *sum)
 {
 	const int64_t failures = failures_of(measure, sum);
@@ -83,7 +84,8 @@ static bool lasts(const struct measure *measure, const struct traffic_sum *steps
 	return failing >= FAILING_STEPS;
 }
 
-/* Takes the newest requests, back to where they are clearly good, or have lasting failures. */
+/* Judges the newest requests. Extends the period into the past until it is clearly good or has
+ * lasting failures. */
 static struct route_verdict look_back(const struct measure *measure,
 				      const struct traffic_sum *steps, size_t count, int margin)
 {
@@ -109,7 +111,8 @@ static struct route_verdict look_back(const struct measure *measure,
 	return found;
 }
 
-/* Whether the period's share would have caused more than `margin` failures in `good`, its end. */
+/* Whether `good`, the end of the period without failures, shows a recovery: at the earlier rate,
+ * `good` would have had more than `margin` failures. */
 static bool has_recovered(const struct measure *measure, const struct traffic_sum *period,
 			  const struct traffic_sum *good, int margin)
 {

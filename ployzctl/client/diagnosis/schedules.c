@@ -226,7 +226,8 @@ static int64_t refreshed_s(const struct workload *workload, const struct refresh
 	return (int64_t)(newest_usec / 1000000);
 }
 
-/* Other problems report a machine of the volume or of its standbys that does not answer. */
+/* Whether the machines of the volume and of its standbys answer. Other problems report a machine
+ * that does not. */
 static bool is_observed(const struct workload *workload, const struct head_volume *volume)
 {
 	for (size_t i = 0; i < workload->n_responses; i++) {
@@ -240,7 +241,7 @@ static bool is_observed(const struct workload *workload, const struct head_volum
 	return workload_response(workload, volume->machine);
 }
 
-/* Whether the first run after `since_s` has had its time. */
+/* Whether the first run after `since_s` is past its grace period, and is not running. */
 static bool is_late(const struct status *status, const struct timetable_row *row, int64_t since_s)
 {
 	const struct times *times = timetable_schedule(row)->times;
@@ -265,7 +266,8 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
 
-	/* A volume without a standby may be as new as the last commit. */
+	/* Measures the delay of a missing standby from the last commit, because that commit may
+	 * have created the volume. */
 	time_parse(refresh->head->at ?: "", &commit_usec);
 	if (volume->mode == VOLUME_SHARED || !includes(refresh, volume)) {
 		if (!taken_s)
@@ -299,8 +301,8 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 	return true;
 }
 
-/* The schedules that run for the volume count; without one, those that are paused or leave it out.
- */
+/* Checks the volume's standby against the active schedules that include the volume. If there is
+ * none, checks against a schedule that is paused or leaves the volume out. */
 static void stale_problem(const struct status *status, const struct refresh *refreshes,
 			  size_t count, const struct head *head, const struct head_volume *volume,
 			  struct problem_list *problems)
@@ -326,7 +328,8 @@ static void stale_problem(const struct status *status, const struct refresh *ref
 		check_refresh(status, inactive, volume, problems);
 }
 
-/* Nothing writes to the volumes of a namespace without services. */
+/* Reports the stale standbys. Skips a namespace without services, because nothing writes to its
+ * volumes. */
 static void stale_problems(const struct status *status, char *const *names,
 			   struct problem_list *problems)
 {
@@ -356,7 +359,8 @@ static void declined_problem(const char *ns, const char *volume, struct problem_
 		ns, volume);
 }
 
-/* `volume standby --all` may skip a volume, so only the standbys that exist can be stale. */
+/* Reports the stale standbys of the schedule for `volume standby --all`. Ignores a missing standby,
+ * because that command may skip a volume. */
 static void covered_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct timetable_row *row = coverage_schedule(&status->timetable, NULL, NULL);

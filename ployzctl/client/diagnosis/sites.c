@@ -66,11 +66,12 @@ static struct replicas replicas_of(const struct site *site)
 	return replicas;
 }
 
-/* Ordered by which one a problem names, if the gateways differ. */
+/* Why a route is down. If the gateways differ, the problem names the highest value. */
 enum outage { OUTAGE_NONE, OUTAGE_PROXY, OUTAGE_ROUTE, OUTAGE_INSTANCES };
 
-/* A gateway that is about to apply the readiness of an instance does not count. A service that was
- * scaled to zero counts only while it gets requests. */
+/* Whether the gateway has no instance for the route's requests. A gateway that is about to apply
+ * the readiness of an instance does not count. A service that was scaled to zero counts only while
+ * it gets requests. */
 static bool lacks_instances(const struct site *site, const struct replicas *replicas,
 			    const struct route_list *list, const struct route_view *view)
 {
@@ -123,7 +124,8 @@ static void add_down(const struct site *site, enum outage outage, char *const *g
 		    where, why);
 }
 
-/* The machines' answers are enough if no instance is usable: a gateway may be silent or stale. */
+/* Reports a route that is down. Does not consult the gateways if the machines report no usable
+ * instance, because a gateway may be silent or stale. */
 static void check_down(const struct site *site, struct problem_list *problems)
 {
 	const struct status *status = site->status;
@@ -180,7 +182,8 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 	return age_usec;
 }
 
-/* A route that no gateway has marked is good. */
+/* Judges the route's traffic if a gateway reports recent errors. Otherwise the route counts as
+ * good. */
 static struct route_verdict verdict_of(const struct status *status, const struct head *head,
 				       const struct head_route *route)
 {
@@ -291,7 +294,7 @@ static void advise_scaling(const struct site *site, struct problem_list *problem
 
 /* --- all routes */
 
-/* A maintenance page is the problem `routes-paused`. */
+/* Whether the route shows the maintenance page, which the problem `routes-paused` reports. */
 static bool is_paused(const struct site *site)
 {
 	for (size_t i = 0; i < site->status->n_routes; i++) {
@@ -305,7 +308,7 @@ static bool is_paused(const struct site *site)
 	return false;
 }
 
-/* The sites whose visitors are known to fail come first. */
+/* Lists a site that is down last, unless the gateways have counted errors for its visitors. */
 void status_site_problems(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(problem_list_clear) struct problem_list unvisited = { NULL, 0 };

@@ -60,7 +60,8 @@ static void gateway_problems(const struct status *status, const struct observed_
 	}
 }
 
-/* The gateway key keeps the names of all machines to which it was ever sealed. */
+/* Advises a rotation if a removed machine is among the recipients of the gateway key. The
+ * recipients include every machine to which the key was ever sealed. */
 static void rotation_problem(const struct keyring *keyring, struct problem_list *problems)
 {
 	_cleanup_free_ char *subject = secret_subject(TLS_NAMESPACE, TLS_KEY);

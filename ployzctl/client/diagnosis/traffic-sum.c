@@ -34,7 +34,8 @@ bool traffic_is_shared(const struct head_route *a, const struct head_route *b)
 	return streq(a->service, b->service) && streq(first, second);
 }
 
-/* The parts of one step add up to its value. */
+/* Returns the share of a step's value between two offsets. Rounds so that the shares of one step
+ * add up to its value. */
 static int64_t part(int64_t value, int64_t from_ms, int64_t to_ms, int64_t step_ms)
 {
 	return value * to_ms / step_ms - value * from_ms / step_ms;

@@ -29,7 +29,8 @@ const struct timetable_row *coverage_schedule(const struct timetable *timetable,
 	return found;
 }
 
-/* A failover needs the standbys of all volumes that services join, so one can decline for all. */
+/* A volume counts as declined if a volume of its group declines a standby, because a failover needs
+ * the standbys of the whole group. */
 enum coverage coverage_of(const struct timetable *timetable, const struct head *head,
 			  const struct release *release, const struct head_volume *volume)
 {

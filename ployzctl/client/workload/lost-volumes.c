@@ -3,8 +3,8 @@
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/workload/workload.h"
 
-/* An operator without a key gets no list of copies, but the status shows the standbys. Returns
- * `room` with borrowed copies, or NULL if the machine has none. */
+/* Returns `room` with the standbys (borrowed) from the machine's status, or NULL if there are none.
+ * The standbys replace the list of copies, which an operator without a key does not get. */
 static const struct volume_listed *standbys_on(const struct workload *workload, const char *machine,
 					       struct volume_listed *room)
 {
@@ -15,7 +15,8 @@ static const struct volume_listed *standbys_on(const struct workload *workload, 
 	return room->n_copies ? room : NULL;
 }
 
-/* `record` is NULL if it has been removed. */
+/* Returns the step that continues the volume on a copy, or NULL. `record` is NULL if the volume's
+ * record has been removed. */
 static char *offer_of(const struct workload *workload, const struct head *head, const char *volume,
 		      const struct head_volume *record, bool *ret_complete, char ***offered)
 {

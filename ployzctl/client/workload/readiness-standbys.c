@@ -131,7 +131,9 @@ static const struct response *unobserved(const struct workload *workload)
 	return NULL;
 }
 
-/* The record lacks the machine of a standby that an earlier version has made. */
+/* Reports a volume that should have a standby and has no usable one. If the record names no
+ * standbys, any silent machine may have the standby, because earlier versions did not record its
+ * machine. */
 static void check_guarded(const struct workload *workload, const struct head *head,
 			  const struct head_volume *volume, struct problem_list *problems)
 {
@@ -141,7 +143,8 @@ static void check_guarded(const struct workload *workload, const struct head *he
 	check_machines(workload, head, volume, problems);
 	if (readiness_standby(workload, ns, volume))
 		return;
-	/* That schedule makes a standby again when there is a second machine. */
+	/* Reports nothing on a single machine with a schedule for `volume standby --all`, because
+	 * that schedule makes a standby again when there is a second machine. */
 	if (workload->n_responses == 1 && workload->timetable &&
 	    coverage_schedule(workload->timetable, NULL, NULL))
 		return;
@@ -177,7 +180,8 @@ static void check_ahead(const struct head_volume *volume, const struct standby *
 			    copy->ns, copy->volume, volume->machine, marked->machine);
 }
 
-/* An open deploy may be changing the copies. */
+/* Reports the problems of one copy. Skips a namespace with an open deploy, which may be changing
+ * the copies. */
 static void check_copy(const struct workload *workload, const struct standby *standby,
 		       struct problem_list *problems)
 {
@@ -187,7 +191,8 @@ static void check_copy(const struct workload *workload, const struct standby *st
 
 	if (!volume || head->open || volume->mode == VOLUME_SHARED)
 		return;
-	/* A volume that was shared has a record for each machine. */
+	/* Prefers the record for the copy's machine, because a volume that was shared has a record
+	 * for each machine. */
 	if (head_volume(head, copy->volume, standby->machine))
 		volume = head_volume(head, copy->volume, standby->machine);
 	if (copy->capture && !ancestry_is_standby(volume, copy))
@@ -216,8 +221,9 @@ static const struct volume_copy *marked_copy(const struct workload *workload, co
 	return NULL;
 }
 
-/* The marks may have been read before the capture of a deploy that has not ended in the head. If
- * that capture is not recent, the store has gone back in time too. */
+/* Whether the deploy that made a capture has ended; otherwise the marks may have been read before
+ * the capture. An old capture of a later epoch than the head's counts as ended, because the store
+ * has then gone back in time too. */
 static bool has_ended(const struct head *head, int64_t epoch, uint64_t taken_usec)
 {
 	if (head->open)
@@ -225,7 +231,8 @@ static bool has_ended(const struct head *head, int64_t epoch, uint64_t taken_use
 	return epoch <= head->epoch || taken_usec + RECENT_USEC < time_now_usec();
 }
 
-/* A missing copy has no marks either, and an older agentd reports none. */
+/* Whether the volume's machine would report the volume's marks. A missing copy has no marks, and an
+ * older agentd reports none. */
 static bool shows_marks(const struct workload *workload, const char *ns,
 			const struct head_volume *volume)
 {

@@ -268,7 +268,8 @@ struct remedies readiness_remedies(const struct workload *workload, const char *
 	return remedies;
 }
 
-/* `restart` needs every slot's machine to answer, and its feature on all members. */
+/* Whether `restart` would work: every slot's machine must answer, and all members must have the
+ * feature. */
 static bool may_restart(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->service->n_slots; i++) {
@@ -318,7 +319,8 @@ static char *unhealthy_step(const struct service_case *s, const struct instance 
 	return step.text;
 }
 
-/* A removed container has no logs. */
+/* Returns the step for an instance that is not ready. Does not advise `logs` for a removed
+ * container, which has no logs. */
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
 {
@@ -353,8 +355,8 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 
 /* --- readiness problems */
 
-/* The machines answer after the head was read. Meanwhile the open deploy may have committed, and
- * begun to remove an instance that was ready. */
+/* Whether the open deploy seems to be removing an instance that was ready. The deploy may have
+ * committed between the read of the head and the machines' answers. */
 static bool is_being_replaced(const struct service_case *s, const struct instance *fact,
 			      const struct slot_state *state)
 {
@@ -400,8 +402,8 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 	    (response && response->contact == CONTACT_CUT_OFF))
 		return state.ready;
 	next = next_step(s, slot, &state);
-	/* The start of a loop is not recorded, and the time of its last exit must not pass for it.
-	 */
+	/* Leaves a restart loop undated, because only the time of the last exit is recorded, and
+	 * not the start of the loop. */
 	if (is_restarting(&state)) {
 		problem_add(
 			problems, PROBLEM_INSTANCE_RESTARTING, OBJECT_OF(slot->instance),
@@ -515,7 +517,8 @@ void readiness_problems(const struct workload *workload, struct problem_list *pr
 	readiness_standbys(workload, problems);
 }
 
-/* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */
+/* Notes a service whose replicas are all on one machine. Skips a service that mounts a volume or
+ * whose machine is down, because `rebalance` would move neither. */
 static void check_crowding(const struct service_case *s, struct problem_list *notes)
 {
 	const struct head_service *service = s->service;

@@ -5,15 +5,16 @@
 
 /* --- instances */
 
-/* An engine that hangs also delays the list. Unless leftovers are wanted, the facts can replace it,
- * so most of the time is kept for the status. */
+/* Returns the timeout for the list of instances, which a hung engine delays. Keeps most of the time
+ * for the status unless leftovers are wanted, because the facts can replace the list. */
 static uint64_t list_usec(const struct workload *workload)
 {
 	return workload->leftovers ? workload->wait_usec : workload->wait_usec / 3;
 }
 
-/* An agentd that has not reached the store knows only which containers run. The stored facts have
- * the rest, but they are from before its start. */
+/* Completes the list from the stored facts, because an agentd that has not reached the store knows
+ * only which containers run. Marks a stopped instance as unready, because the facts are from before
+ * agentd's start. */
 static void take_unadopted(const struct workload *workload, const char *machine,
 			   struct agent_listed *listed)
 {
@@ -80,7 +81,8 @@ static struct response *response_to(const struct workload *workload,
 	return response;
 }
 
-/* The status shows whether agentd and its engine run. Unlike the list, it needs no operator. */
+/* Takes the lists, and asks for agentd's status where a list was refused or has timed out. The
+ * status shows whether agentd and its engine run, and needs no operator. */
 static int take_lists(struct workload *workload)
 {
 	const uint64_t status_usec = MAX2(workload->wait_usec - list_usec(workload), GATHER_USEC);
@@ -97,7 +99,8 @@ static int take_lists(struct workload *workload)
 	for (size_t i = 0; i < statuses.count; i++) {
 		const json_t *engine = json_object_get(statuses.items[i].status, "engine");
 
-		/* Before the adoption, the facts may be from before a reboot. */
+		/* Does not use the facts until agentd has adopted its containers, because the facts
+		 * may be from before a reboot. */
 		if (json_is_true(json_object_get(engine, "reachable")) &&
 		    json_is_false(json_object_get(statuses.items[i].status, "adopted")))
 			continue;
@@ -155,7 +158,8 @@ static void take_release(struct workload *workload, const struct head *head,
 			next_step_new("deploy the namespace again"),
 			"cannot check the replicas of namespace %s: this version cannot decode %s",
 			head->ns, failure.path ? failure.path : "its manifest");
-	/* A store that has lost manifests reuses their sequences. */
+	/* Checks that the release belongs to this head, because a store that has lost manifests
+	 * reuses their sequences. */
 	else if (release_is_of(release, head->ns, head->revision))
 		map_put(&workload->releases, head->ns, steal(release));
 }
@@ -243,7 +247,8 @@ static int list_copies(struct workload *workload)
 	return 0;
 }
 
-/* Without the backups, the steps refer to `volume show`. */
+/* Reads the record of the backups if a volume may be lost. Tolerates a failure, after which the
+ * next steps refer to `volume show`. */
 static int read_offsite(struct workload *workload)
 {
 	int r = 0;
@@ -309,7 +314,8 @@ bool workload_report(const struct workload *workload)
 	return problems.n_problems > 0;
 }
 
-/* agentd's status has only its records; its list of copies also asks the engine. */
+/* Whether the engine lacks the copy. Uses agentd's list of copies, which asks the engine, because
+ * agentd's status has only the records. */
 static bool is_absent(const struct workload *workload, const char *machine,
 		      const struct volume_copy *copy)
 {

@@ -7,7 +7,8 @@
 #define START_USEC (40 * 1000000ull)  /* timeout of the request, which compares all entries */
 #define SETTLE_USEC (30 * 1000000ull) /* for the leaders to move, and the machines to notice */
 #define COPY_USEC (600 * 1000000ull)  /* for the store to copy the streams */
-/* A leader of nats-server 2.10 reports a replica as current for this long after its last answer. */
+/* The pause before the first check of the copy, because a leader of nats-server 2.10 reports a
+ * replica as current for this long after its last answer. */
 #define CURRENT_USEC (10 * 1000000ull)
 
 static const struct quorum_request show = { .verb = QUORUM_SHOW };
@@ -57,8 +58,9 @@ static int await_plan(struct ployzctl *ctl, const char *machine, uint64_t limit_
 	return -EINTR;
 }
 
-/* A damaged leader steps down by itself. If the store stays unusable, the next request has the
- * reason. */
+/* Waits until the store is usable, moves the leaders off the machine, and requests the repair. The
+ * wait lets a damaged leader step down by itself. Sends the request after a timeout too, because
+ * the refusal has the reason. */
 static int restart_empty(struct ployzctl *ctl, char *machine, struct quorum_plan **plan)
 {
 	const struct quorum_task step_down = { .ctl = ctl,

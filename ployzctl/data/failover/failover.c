@@ -38,8 +38,8 @@ static bool is_stopped(const struct ployzctl *ctl)
 
 /* --- the plan */
 
-/* A lost machine cannot be upgraded, so only the machine that plans and deploys needs the feature.
- */
+/* Requires the feature only on the machine that plans and deploys, because a lost machine cannot be
+ * upgraded. */
 static int check_version(struct ployzctl *ctl)
 {
 	_cleanup_json_ json_t *status = NULL;
@@ -162,7 +162,8 @@ static void print_json(const struct risk_loss *loss)
 
 /* --- the deploys */
 
-/* A deploy is repeated only without a service that has failed it, or after another one's commit. */
+/* Deploys one namespace. Plans and deploys again only if a failed service can now be left out, or
+ * if another deploy has committed meanwhile. */
 static int bring_back(struct failover *failover, const struct risk_deploy *deploy)
 {
 	const struct pairs *skipped = &failover->request.skipped;
@@ -203,8 +204,8 @@ static void print_next_steps(struct ployzctl *ctl, const struct risk_loss *agree
 		"of the lost machines");
 }
 
-/* The verdict comes from a new plan, so it also holds for what other commands have done. `code` is
- * that of the first failure. */
+/* Reports what is still missing, and returns the exit code. Uses a new plan, so that the changes of
+ * other commands count too. `code` is the exit code of the first failure. */
 static int conclude(struct failover *failover, int code)
 {
 	struct ployzctl *ctl = failover->ctl;

@@ -6,7 +6,7 @@
 
 #define CHECK_USEC 500000ULL
 #define NOTICE_USEC (15 * 1000000ULL) /* for the others to notice the death of a machine */
-/* For the stores to elect leaders, and the buses to follow. */
+/* The time limit for the stores to elect leaders, and for the buses to reconnect. */
 #define SETTLE_USEC (60 * 1000000ULL)
 
 static const struct quorum_request show = { .verb = QUORUM_SHOW };
@@ -160,7 +160,8 @@ static int check_store(struct ployzctl *ctl, char *const *names)
 
 /* --- the witnesses */
 
-/* Sets *ret_machine (borrowed) to one that is not lost, if there is any. */
+/* Returns the witnesses' verdict. Sets *ret_machine (borrowed) to a machine that is not lost, if
+ * there is any. */
 static struct liveness judge(struct ployzctl *ctl, const struct snapshot *snapshot,
 			     char *const *machines, const char **ret_machine)
 {

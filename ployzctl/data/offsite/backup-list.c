@@ -78,7 +78,8 @@ static void take_part(struct listed_backup *backup, const char *tag, const struc
 		strv_push_unique(&backup->shared, xstrdup(colon + 1));
 }
 
-/* A namespace that lacks a volume has both tags, and counts as saved. */
+/* Divides the namespaces into saved and failed ones. A namespace that lacks a volume has the tags
+ * `saved` and `failed`, and counts as saved. */
 static void take_namespaces(struct listed_backup *backup, char *const *tags)
 {
 	_cleanup_(strv_freep) char **saved = values_in(tags, "saved");
@@ -152,7 +153,8 @@ static const char *id_of(const json_t *snapshot)
 	return json_string_value(json_object_get(snapshot, "id")) ?: "";
 }
 
-/* Returns whether the snapshot has rules that the writer of the newest backup has chosen since. */
+/* Returns whether the snapshot has retention rules that the writer of the newest backup has set
+ * after that backup. */
 static bool has_newer_rules(const struct backup_list *list, char *const *tags)
 {
 	return list->count && *text_in(tags, "keep") &&

@@ -67,7 +67,9 @@ static int prepare(struct run *run, struct failure *failure)
 	return r == 0 && run->only ? namespace_check(ctl, run->only, failure) : r;
 }
 
-/* A restored cluster may be a drill, beside the cluster that still uses the repository. */
+/* Refuses a repository that has only another cluster's backups, unless the schedule of the backups
+ * is active. A restored cluster may be a drill, while the original cluster still uses the
+ * repository. */
 static int check_owner(struct run *run, struct failure *failure)
 {
 	const struct backup_list *list = &run->list;
@@ -94,8 +96,9 @@ static int remove_locks(struct run *run, struct failure *failure)
 	return r < 0 ? r : turn_add_host(&run->saving.turn, run->saving.repository.host, failure);
 }
 
-/* The backup is recorded before its first part, so that it is the cluster's own also if the command
- * is interrupted. An older timerd would drop that record. */
+/* Records the backup in the store before its first part is written, so that an interrupted backup
+ * counts as the cluster's own. Begins no chain while a member is older, because an older timerd
+ * would drop the record. */
 static int continue_chain(struct run *run, struct failure *failure)
 {
 	struct saving *saving = &run->saving;
@@ -227,8 +230,8 @@ static const char *holder_of(const struct snapshot *snapshot, const struct secre
 	return NULL;
 }
 
-/* Returns whether the version is sealed to the backup. A machine that has not shared it fails the
- * namespace, since a later attempt can succeed. */
+/* Returns whether the version is sealed to the backup. Marks the namespace as failed if a member
+ * can decrypt the version and has not shared it, because a later attempt can succeed. */
 static bool has_version(struct run *run, const struct secret *secret,
 			const struct secret_version *version)
 {
@@ -246,8 +249,8 @@ static bool has_version(struct run *run, const struct secret *secret,
 	return false;
 }
 
-/* A restore needs the last version of each secret, and those that the manifests use. Adds
- * NAMESPACE/NAME to `usable` if a service can get a value. */
+/* Checks that the backup has the versions that a restore needs: the secret's last version, and the
+ * version that the manifest uses. Adds NAMESPACE/NAME to `usable` if a service can get a value. */
 static void check_secret(struct run *run, const struct secret *secret, char ***usable)
 {
 	const struct catalogue *catalogue = run->saving.catalogue;
@@ -288,7 +291,8 @@ static int save_log(struct run *run, struct failure *failure)
 	_cleanup_(strv_freep) char **unopened = NULL, **usable = NULL;
 	int r = read_records(run, &unopened, failure);
 
-	/* check_secret() reports what this does not achieve. */
+	/* Asks the machines to share the secrets that this command cannot decrypt. Ignores
+	 * failures, because check_secret() reports the missing secrets. */
 	for (char **name = unopened; r == 0 && name && *name; name++) {
 		_cleanup_free_ char *ns = xstrndup(*name, strcspn(*name, "/"));
 
@@ -363,7 +367,8 @@ static int forget(struct run *run, struct failure *failure)
 	size_t backups = 0;
 	int r = retention_parse(run->settings->keep, &keep, failure);
 
-	/* The restic of a part that has failed may have left its lock. */
+	/* Removes the locks after a failure, because the restic of a part that has failed may have
+	 * left its lock. */
 	if (r == 0 && save_has_failures(run->saving.catalogue))
 		r = remove_locks(run, failure);
 	if (r < 0)
@@ -384,7 +389,8 @@ static int forget(struct run *run, struct failure *failure)
 
 /* --- the verb */
 
-/* The data is worth keeping, but the services would not start from this backup alone. */
+/* Reports what the backup lacks as errors, because the services would not start from this backup
+ * alone. The saved data stays. */
 static void report_flaws(const struct catalogue *catalogue)
 {
 	_cleanup_free_ char *failed = strv_join(catalogue->failed, ", ");
@@ -413,7 +419,8 @@ static void report_flaws(const struct catalogue *catalogue)
 			failed, catalogue->failed[1] ? "these" : "that namespace");
 }
 
-/* A new cluster could not tell whose backups to restore. Each is reported once. */
+/* Reports another cluster's backup, because a new cluster could not decide whose backups to
+ * restore. Only the backup that directly follows reports it. */
 static void report_intruder(const struct listed_backup *backup)
 {
 	session_refuse(

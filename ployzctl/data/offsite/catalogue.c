@@ -62,8 +62,9 @@ char **catalogue_part_tags(const struct catalogue *catalogue)
 	return tags_with("format", catalogue);
 }
 
-/* Version 0.2 would remove a part with the first backup that names it. It overlooks this one, which
- * has no tag `format`, and which a catalogue names in a tag `shared-image`. */
+/* Uses the tag `shared` instead of `format`, so that version 0.2 ignores the part; that version
+ * would remove a shared part with the first expired backup that names it. For the same reason, a
+ * catalogue names the part in a tag `shared-image`. */
 char **catalogue_shared_tags(const struct catalogue *catalogue)
 {
 	return tags_with("shared", catalogue);
@@ -94,7 +95,8 @@ int64_t catalogue_bytes(const struct saved_namespace *saved)
 	return bytes;
 }
 
-/* Version 0.2 knows no tag `lost`, and must not restore such a namespace as if it were whole. */
+/* Adds the tags of the volumes. Also tags a namespace with a lost volume as `failed`, because
+ * version 0.2 knows no tag `lost`, and must not restore such a namespace as if it were whole. */
 static void add_volume_tags(const struct saved_namespace *saved, char ***tags)
 {
 	const char *ns = saved->head->ns;

@@ -62,8 +62,8 @@ static const struct listed_backup *recorded_end(const struct backup_list *list,
 	return NULL;
 }
 
-/* Whether the backup was there before the cluster took the repository over. A drill never does
- * that. */
+/* Whether the backup existed before the cluster took the repository over. A drill never takes a
+ * repository over, and so inherits every backup. */
 static bool is_inherited(const struct backup_list *list, const struct chain_reader *reader,
 			 const struct listed_backup *backup)
 {
@@ -76,7 +76,7 @@ static bool is_inherited(const struct backup_list *list, const struct chain_read
 	       backup->began_s <= (int64_t)(resumed_usec / 1000000);
 }
 
-/* Whether an operator has chosen a side since the two have parted. */
+/* Whether an operator has chosen `side` since its chain and that of `other` have diverged. */
 static bool was_chosen(const struct listed_backup *side, const struct listed_backup *other)
 {
 	for (char **id = side->link.dismissed; id && *id; id++)
@@ -85,7 +85,9 @@ static bool was_chosen(const struct listed_backup *side, const struct listed_bac
 	return false;
 }
 
-/* Of two sides of one store, the one that has recovered it is the one that an operator uses. */
+/* Returns the last backup of the chain that the cluster inherits, or NULL. Of two chains of one
+ * store, prefers the chain with the later generation, because an operator has recovered that side
+ * and so uses it. Sets `list->undecided` if neither chain can be preferred. */
 static const struct listed_backup *inherited_end(struct backup_list *list,
 						 const struct chain_reader *reader,
 						 const struct offsite_chain *recorded)
@@ -106,7 +108,8 @@ static const struct listed_backup *inherited_end(struct backup_list *list,
 	return list->undecided ? end : recovered;
 }
 
-/* A store that was recovered or restored may lack the record of the last backups before that. */
+/* Whether an apparent rival is the cluster's own backup, whose record the store lost when the store
+ * was recovered or restored. */
 static bool is_forgotten(const struct listed_backup *backup, const struct listed_backup *end,
 			 const struct backup_origin *origin)
 {
@@ -177,7 +180,8 @@ struct chain_link chain_next(const struct backup_list *list, const struct offsit
 	return link;
 }
 
-/* Only a backup with a predecessor lists the other writers. */
+/* Returns the newest own backup that names a predecessor, or NULL. Only such a backup lists the
+ * other writers. */
 static const struct listed_backup *last_linked(const struct backup_list *list)
 {
 	for (size_t i = 0; i < list->count; i++)
@@ -212,7 +216,8 @@ void chain_record(const struct backup_list *list, const char *run, struct offsit
 			strv_push(&chain->runs, xstrdup(*id));
 }
 
-/* The volumes lack the last writes of the other side until they are restored. */
+/* Pins the chosen side's last backup after a change of sides, because the volumes lack the writes
+ * of that backup until they are restored. */
 void chain_choose(struct backup_list *list, bool changed, struct offsite_state *state)
 {
 	struct offsite_chain *chain = state->chain ?: codec_new(&offsite_chain_schema);

@@ -8,7 +8,8 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_offsite_choose = { rows, 0, NULL };
 
-/* The record of the last backups must describe those that a restore would now use. */
+/* Rebuilds the store's record of the last backups from the chosen side, because a restore now uses
+ * that side. Keeps the old record after a failure. */
 static int take_side(struct backup_source *source, struct turn *turn, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **namespaces =
@@ -51,7 +52,8 @@ static void print_choice(const struct backup_source *source)
 			      last->id);
 }
 
-/* A question would let the turn lapse, so the backups are listed before it is taken. */
+/* Records the choice, unless another command has changed the chain since the listing. Takes the
+ * turn only now, because the turn would expire during the question to the operator. */
 static int record(struct ployzctl *ctl, struct backup_source *source)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT, release = FAILURE_INIT;

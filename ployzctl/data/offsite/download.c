@@ -67,7 +67,8 @@ static void feeder_clear(struct feeder *feeder)
 	task_clear(&feeder->task);
 }
 
-/* A task that fails makes its deploy fail, and is asked for the reason then. */
+/* Polls the task, so that timerd keeps it running. Ignores the answer, because a failed task makes
+ * the deploy fail, and ask_cause() then fetches the reason. */
 static void keep_alive(void *userdata)
 {
 	const struct feeder *feeder = userdata;
@@ -78,8 +79,8 @@ static void keep_alive(void *userdata)
 		&(struct offsite_task){ .id = task->id }, REQUEST_USEC, NULL, NULL, NULL);
 }
 
-/* Sets `failure` if the task is the cause of its deploy's failure. One that is interrupted still
- * reports a fault that it has met. */
+/* Sets `failure` if the task is the cause of its deploy's failure. Stops a running task first; a
+ * stopped task still reports an earlier fault. */
 static void ask_cause(struct remote_task *task, struct failure *failure)
 {
 	const int r = task_poll(task->ctl, task, NULL, failure);
@@ -157,7 +158,8 @@ struct submitted download_volume(const struct repository *repository, const stru
 
 /* --- images */
 
-/* agentd gives the engine nothing before restic has succeeded. */
+/* Streams restic's output directly to agentd. A partial image is never loaded, because agentd gives
+ * the engine nothing before restic has succeeded. */
 int download_feed_engine(const struct repository *repository, const struct task_order *order,
 			 struct retrieval *ret, struct failure *failure)
 {
@@ -179,7 +181,7 @@ int download_feed_engine(const struct repository *repository, const struct task_
 		ret->restic.pid = 0;
 		ret->restic.status = producer.status;
 	}
-	/* The channel has taken a signal in the place of the session. */
+	/* Ends the session after a signal, because the channel has consumed the signal. */
 	if (r > 0) {
 		session_end(repository->ctl, r);
 		return -EINTR;

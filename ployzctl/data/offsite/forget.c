@@ -1,7 +1,8 @@
 /* Removes snapshots from a repository, and checks that they are gone. */
 #include "ployzctl/data/offsite/save.h"
 
-/* restic 0.18 exits with 0 if the repository refuses a deletion. */
+/* Fails if the repository still has one of the snapshots, because restic 0.18 exits with 0 even if
+ * the repository refuses a deletion. */
 static int check_gone(const struct repository *repository, char *const *snapshots,
 		      struct failure *failure)
 {

@@ -95,7 +95,7 @@ struct arriving {
 	const struct secret_version *stored; /* the last one that store_version() has written */
 };
 
-/* The version keeps its number if that is still free. */
+/* Stores the version in the cluster, under its old number if that number is still free. */
 static int store_version(struct arriving *arriving, const struct secret_version *version,
 			 struct plain *plain)
 {
@@ -123,8 +123,9 @@ static int store_version(struct arriving *arriving, const struct secret_version 
 	return ask(arriving->importing->ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC);
 }
 
-/* Gives the manifest's references to a version the number that its value has in the cluster. A
- * reference is negative once it has that number. */
+/* Points the manifest's references to a saved version at the cluster's version with the same value,
+ * which is stored if necessary. Negates the new number to mark a reference as done;
+ * import_secrets() restores the sign. */
 static int import_used(struct arriving *arriving, const struct secret_version *version,
 		       struct manifest *manifest, const struct secret_version *own, bool may_store)
 {
@@ -178,8 +179,9 @@ static const struct secret_version *own_last(const struct arriving *arriving)
 	return last;
 }
 
-/* Later deploys take the last version. If the cluster has one, it stays the last, because the value
- * in the backup may have been revoked. */
+/* Imports the versions that the manifest uses, and then the last version, which later deploys take.
+ * The cluster's own last value stays the last, because the value in the backup may have been
+ * revoked. */
 static int import_secret(struct arriving *arriving, struct manifest *manifest)
 {
 	const struct importing *importing = arriving->importing;
@@ -199,7 +201,8 @@ static int import_secret(struct arriving *arriving, struct manifest *manifest)
 	return store_version(arriving, last, &plain);
 }
 
-/* A number that running instances use is taken, even if the store has lost that version. */
+/* Does not reuse a version number that running instances use, even if the store has lost that
+ * version. */
 int import_secrets(const struct importing *importing, const char *ns, struct manifest *manifest)
 {
 	const struct snapshot_head *last = snapshot_head(importing->snapshot, ns);
@@ -374,7 +377,8 @@ int import_certificates(const struct importing *importing, const struct manifest
 
 /* --- schedules */
 
-/* A standby may name its machine; the verbs that run a command have no such option. */
+/* Replaces the machine after --on with its successor. Changes only `volume` commands, because in
+ * other schedules --on could be an argument of the user's own command. */
 static void map_machine(const struct layout *layout, char **command)
 {
 	if (!streq(command[0], "volume"))
@@ -486,7 +490,8 @@ int import_settings(const struct backup_source *source, const struct restoration
 	if (turn_take(ctl, &turn, &failure) < 0)
 		return await_report(ctl, &failure);
 	turn_use_repository(&turn, source->recovery->repository);
-	/* Otherwise the cluster follows the repository's only chain, as a drill must. */
+	/* Records the chosen chain only if the repository has a rival. Without a record the cluster
+	 * follows the repository's only chain, as a drill must. */
 	if (chain_rival(&source->list))
 		chain_record(&source->list, NULL, turn.state);
 	for (size_t i = source->list.count; i-- > 0;)

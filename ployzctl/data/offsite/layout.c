@@ -142,7 +142,9 @@ static size_t count_admitted(const struct layout *layout, const struct placement
 	return count;
 }
 
-/* A member that is only away keeps its place while another one of the list can serve. */
+/* Replaces the machines in the service's placement with their successors. Keeps a current member,
+ * even a silent one, if the placement admits a usable machine and --map does not name the
+ * member. */
 static void map_machines(const struct layout *layout, struct restoration *restoration,
 			 struct service *service)
 {
@@ -179,7 +181,8 @@ static void note_dropped(struct restoration *restoration, const struct service *
 			    service->name, key));
 }
 
-/* Each key stays if a machine satisfies it together with those that have stayed before it. */
+/* Drops the placement's labels, regions and zones, in that order, if no usable machine satisfies
+ * the key together with the keys that were kept. */
 static void drop_unmet(const struct layout *layout, struct restoration *restoration,
 		       struct service *service)
 {
@@ -217,7 +220,8 @@ static void fit_service(const struct layout *layout, struct restoration *restora
 
 /* --- volumes */
 
-/* A single volume goes where `risk` has predicted, unless --map names a machine. */
+/* Returns the successor of the volume's former machine, or NULL. The restore of a single volume has
+ * a preference only with --map, so that the volume goes where `risk` has predicted. */
 static const char *preferred_machine(const struct layout *layout,
 				     const struct restoration *restoration, const char *volume)
 {

@@ -11,7 +11,7 @@
 	"write s3:HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH, " \
 	"rest:https://HOST/PATH or the absolute path of a directory"
 
-/* The text is not shown, because it may have a password. */
+/* Refuses without quoting the repository's name, because the name may contain a password. */
 static int refuse(struct failure *failure, const char *hint, const char *reason)
 {
 	return failure_set(failure, FAILURE_INVALID, hint, "cannot use the repository: %s", reason);
@@ -97,7 +97,8 @@ void location_clear(struct location *location)
 	free(location->port);
 }
 
-/* Without both keys, restic would take credentials from the machine or its metadata service. */
+/* The permitted variables. S3 requires both keys, because restic would otherwise take credentials
+ * from the machine or its metadata service. */
 static const struct variable {
 	const char *name;
 	enum location_kind kind;
@@ -135,7 +136,8 @@ int location_check_variables(enum location_kind kind, const struct pairs *variab
 	for (size_t i = 0; i < variables->count; i++) {
 		const char *name = variables->items[i].key;
 
-		/* A line without a name may be a piece of a password. */
+		/* Quotes an unknown name only if it has a known prefix, because another name may be
+		 * a piece of a password. */
 		if (!strv_contains(names + 1, name))
 			return failure_set(failure, FAILURE_INVALID, hint,
 					   "cannot use the repository: it does not take %s",

@@ -19,8 +19,9 @@ static int list(const struct repository *repository, char ***ret, struct failure
 	return r;
 }
 
-/* restic runs with TZ=UTC here, so the time of such a lock ends with Z. A lock of `restic_host`
- * that restic has not removed has a process. */
+/* Whether an earlier command of this cluster has left the lock. The time of such a lock ends with
+ * Z, because Ployz runs restic with TZ=UTC. Excludes a lock of `restic_host`, because restic would
+ * have removed that lock if its process had ended. */
 static bool is_own(const json_t *lock, const char *restic_host, const struct offsite_state *state)
 {
 	const char *host = json_string_value(json_object_get(lock, "hostname"));
@@ -32,7 +33,8 @@ static bool is_own(const json_t *lock, const char *restic_host, const struct off
 	       strchr(time, 'Z') && strcmp(time, from) >= 0 && strcmp(time, until) <= 0;
 }
 
-/* A lock that cannot be read may have been removed by its owner meanwhile. */
+/* Whether all locks are from earlier commands of this cluster. An unreadable lock counts as
+ * foreign, because a running owner may just have removed it. */
 static bool are_own(const struct repository *repository, char *const *ids,
 		    const struct offsite_state *state)
 {

@@ -78,7 +78,8 @@ static void note_source(const struct restoration *restoration, const struct rest
 				    volume->name, (long long)volume->catalogue->number, time));
 }
 
-/* No deploy can replace a lost image while the service's volume is lost too. */
+/* Suggests restoring the whole namespace if the backup lacks the image of a refused service,
+ * because no deploy can replace a lost image while the service's volume is lost too. */
 static void note_unsaved_image(const struct restoration *restoration,
 			       const struct plan_refusal *refusal, char ***notes)
 {
@@ -244,7 +245,8 @@ static void add_active(const struct catalogue *catalogue, const char *ns, char *
 		const struct backup_record *record = &catalogue->records.items[i];
 		_cleanup_free_ char *text = json_text(record->value);
 
-		/* A catalogue has no sequences, so each resumption counts. */
+		/* Passes the highest sequence, so that every resumption of a job counts; a
+		 * catalogue does not record sequences. */
 		timetable_take(&timetable, &(struct stream_entry){ record->subject, INT64_MAX, 0,
 								   text, strlen(text) });
 	}
@@ -319,7 +321,8 @@ void report_omitted(const struct catalogue *catalogue, const struct layout *layo
 			record_decode(record, SUBJECT_OPERATOR);
 		_cleanup_(alert_freep) struct alert *alert = record_decode(record, SUBJECT_ALERT);
 
-		/* The operator of a machine is lost with it, and `init` has made the first one. */
+		/* Skips the operators of machines, which are lost with their machines, and the
+		 * first operator, which `init` creates. */
 		if (operator_key(operator_) && operator_->operator_ &&
 		    !pairs_get(&layout->names, operator_->name))
 			strv_push(&operators, xstrdup(operator_->name));

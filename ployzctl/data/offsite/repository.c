@@ -88,7 +88,8 @@ static int try_machine(const struct repository *repository, const char *machine,
 		       ?: task_await(view.ctl, ret, NULL, failure);
 }
 
-/* Prefers the session's machine, and fails with its reason. */
+/* Finds a machine that can run restic, and tries the session's machine first. If none can, reports
+ * the failure of the session's machine. */
 static int choose_machine(const struct repository *repository, struct remote_task *ret,
 			  struct failure *failure)
 {
@@ -113,7 +114,8 @@ static int prepare_remotely(struct repository *repository, struct failure *failu
 	const int local = prepare_here(repository, &here);
 	int r = find_workers(repository, &there) ?: choose_machine(repository, &chosen, &there);
 
-	/* The repository may be in the workstation's network. */
+	/* Runs restic here if only this computer can read the repository, which may be in the
+	 * workstation's network. */
 	if (r == 0 && local == 0 && try_reading(repository, chosen.machine, &there) < 0 &&
 	    try_reading(repository, NULL, NULL) == 0)
 		r = -EHOSTUNREACH;

@@ -16,8 +16,9 @@
 #define OUTPUT_MAX_BYTES (1u << 30)
 #define ERRORS_MAX_BYTES 16384 /* the end of the error output that is searched for the reason */
 #define REASON_MAX_BYTES 400
-/* Each snapshot and each part's index is a small file, so the latency limits a reader. A writer
- * keeps restic's 5 connections, because it needs a temporary pack for each. */
+/* A reader uses many connections, because each snapshot and each part's index is a small file, and
+ * latency limits the speed. A writer keeps restic's 5 connections, because it needs a temporary
+ * pack for each. */
 #define READER_CONNECTIONS 32
 
 /* --- files in memory */
@@ -51,8 +52,9 @@ char *repository_known_hosts(const struct repository *repository)
 
 /* --- starting */
 
-/* restic splits this at spaces, and runs no shell. location.c has checked the three words. ssh gets
- * a log of its own, because restic may exit before it has passed on ssh's errors. */
+/* Returns the option with restic's ssh command. Quotes nothing, because restic splits the command
+ * at spaces and runs no shell, and location.c has checked the port, user and host. ssh gets its own
+ * log, because restic may exit before it has passed on ssh's errors. */
 static char *ssh_option(const struct restic *restic)
 {
 	const struct repository *repository = restic->repository;
@@ -69,8 +71,8 @@ static char *ssh_option(const struct restic *restic)
 		location->port ?: "22", location->user, location->host);
 }
 
-/* The files of a directory must stay readable for the user of the scheduled runs. A change of the
- * user clears the signal for the parent's death. */
+/* Switches to the directory's owner, so that new files stay readable for the scheduled runs. Sets
+ * the signal for the parent's death again, because a change of the user clears that signal. */
 static int become_owner(void *userdata)
 {
 	const struct stat *directory = userdata;
@@ -112,7 +114,8 @@ static bool only_reads(const char *const *arguments)
 	return strv_contains((char *const *)arguments, "--no-lock");
 }
 
-/* The name of a server's repository begins with that of its backend. */
+/* Returns the option that sets a reader's connections. The backend's name is the part of
+ * `repository` before the colon. */
 static char *connections_option(const char *repository)
 {
 	return xasprintf("--option=%.*s.connections=%d", (int)strcspn(repository, ":"), repository,
@@ -180,7 +183,8 @@ bool restic_await(struct restic *restic, uint64_t usec)
 	return !restic->pid;
 }
 
-/* Returns whether restic has ended before it has made no progress for that time. */
+/* Waits for restic, and returns whether restic has ended. Gives up after `usec` without
+ * progress. */
 static bool await_while_active(struct restic *restic, uint64_t usec)
 {
 	struct activity activity = { .pid = restic->pid };
@@ -196,7 +200,8 @@ static bool await_while_active(struct restic *restic, uint64_t usec)
 	return true;
 }
 
-/* The session may have ended, so this waits without the loop. */
+/* Interrupts restic, and kills it after STOP_USEC. Waits without the event loop, because the
+ * session may have ended. */
 static void stop(struct restic *restic)
 {
 	const uint64_t end_usec = boot_now_usec() + STOP_USEC;
@@ -224,7 +229,8 @@ void restic_clear(struct restic *restic)
 	restic->repository = NULL;
 }
 
-/* restic adds a stack trace to some errors, and advice about its own command line to others. */
+/* Whether a line of restic's errors can be left out, such as a stack trace or advice about restic's
+ * own command line. */
 static bool is_noise(const char *line)
 {
 	static const char *const starts[] = { "\t",	     "github.com/",
@@ -244,7 +250,8 @@ static void hide(char *text, const char *secret)
 		at = (char *)memset(at, '*', strlen(secret)) + strlen(secret);
 }
 
-/* ssh gives its reason after its warnings. Returns NULL if it has logged nothing. */
+/* Returns the last line of ssh's log, because ssh logs the reason after its warnings, or NULL if
+ * the log is empty. */
 static char *ssh_complaint(const struct restic *restic)
 {
 	_cleanup_free_ char *text = read_end(restic->ssh_log, ERRORS_MAX_BYTES);
@@ -290,7 +297,8 @@ static char *complaint(const struct restic *restic)
 	return str_cut(valid, REASON_MAX_BYTES);
 }
 
-/* Before 0.17, restic exits with 1 for every failure, so its words choose the advice. */
+/* Sets `failure` from restic's errors. Chooses the hint by the error text, because restic before
+ * 0.17 exits with 1 for every failure. */
 static int explain(const struct restic *restic, enum failure_code code, const char *how,
 		   struct failure *failure)
 {
@@ -341,7 +349,8 @@ int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struc
 
 /* --- whole commands */
 
-/* An operator's order must not make timerd's restic do anything else. */
+/* Permits only the commands and options that Ployz uses, so that an operator's order cannot make
+ * timerd's restic do anything else. */
 bool restic_permits(const char *const *arguments)
 {
 	static char *const commands[] = { "init",  "snapshots", "list",	 "cat",	   "dump",
@@ -401,7 +410,7 @@ int restic_run(const struct repository *repository, const char *const *arguments
 				   "this version does not run restic with such arguments");
 	if (repository->machine)
 		return run_remotely(repository, arguments, usec, ret_output, failure);
-	/* If this fails, the output goes into memory. */
+	/* Discards unwanted output. If /dev/null cannot be opened, the output goes into memory. */
 	if (!ret_output)
 		output = open("/dev/null", O_WRONLY | O_CLOEXEC);
 	r = restic_start(repository, arguments, -1, output, &restic, failure);

@@ -76,7 +76,8 @@ static struct manifest *manifest_of(const struct release *release, const char *n
 
 /* --- volumes */
 
-/* The imports of a namespace have one label, by which a repeated command recognises it. */
+/* Adds a volume's part to the restoration. In the restore of a namespace all volumes get the same
+ * label, by which a repeated command recognises the earlier imports. */
 static void add_part(const struct backup_source *source, struct restoration *restoration,
 		     const struct catalogue *catalogue, const struct part *part)
 {
@@ -171,7 +172,8 @@ static void note_whole_backup(const struct backup_source *source, struct restora
 							 time));
 }
 
-/* For a volume that was lost when the namespace was saved. */
+/* Takes a volume that the namespace's backup lacks from an earlier backup, or adds a note that
+ * explains why not. */
 static int add_lacking(struct backup_source *source, const struct inventory *inventory,
 		       struct restoration *restoration, const char *volume, struct failure *failure)
 {
@@ -292,7 +294,8 @@ int restoration_choose_volume(struct backup_source *source, struct inventory *in
 	if (source_read(source, own ?: newest, ns, &catalogue, &failure) < 0)
 		return await_report(ctl, &failure);
 	begin(restoration, inventory, catalogue, ns);
-	/* --at must also get past a backup that is damaged. */
+	/* Only warns if the newest backup cannot be read, so that --at can avoid a damaged
+	 * backup. */
 	if (source_read(source, newest, ns, &latest, &failure) == 0)
 		restoration->latest = catalogue_namespace(latest, ns);
 	else if (failure_is_set(&failure))

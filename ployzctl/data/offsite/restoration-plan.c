@@ -6,7 +6,8 @@ struct preview {
 	struct plan_request request;
 };
 
-/* plan_request() would also ask certd, which does not have the backup's certificates yet. */
+/* Asks placerd directly, because plan_request() would also ask certd, which does not have the
+ * backup's certificates yet. */
 static int ask_placerd(const struct manifest *manifest, const struct fill *fills, size_t n_fills,
 		       void *userdata, struct plan **ret, struct failure *failure)
 {
@@ -39,7 +40,8 @@ static void assume_imports(struct assumptions *assumed, const struct restoration
 	}
 }
 
-/* Without room for a copy, an earlier attempt has run the services on the download itself. */
+/* Warns if a container has run on the volume's download. An earlier attempt runs the services on
+ * the download itself if there is no room for a copy. */
 static void note_written(const struct inventory *inventory, struct restoration *restoration,
 			 struct restored_volume *volume)
 {

@@ -78,7 +78,8 @@ static int find_downloads(struct deletion *deletion, const struct offsite_state 
 	return 0;
 }
 
-/* deletion_run() fails while a machine is away, which is often the reason for the restore. */
+/* Removes the copies one by one unless a target has a record, because deletion_run() fails while a
+ * machine is away, which is often the reason for the restore. */
 static int delete_downloads(struct deletion *deletion)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -22,8 +22,8 @@ bool restoration_has_data(const struct inventory *inventory, const char *ns, con
 
 /* --- the backup of each volume */
 
-/* Returns 0 for another writer, whose epochs mean nothing here. In an older catalogue, the snapshot
- * was the next deploy of the namespace. */
+/* Returns 0 for another writer, whose epochs mean nothing here. Uses the epoch after the head's if
+ * an older catalogue records none, because the snapshot was the namespace's next deploy. */
 int64_t restoration_epoch(const struct backup_source *source, const struct catalogue *catalogue,
 			  const char *ns, const struct part *part)
 {
@@ -32,7 +32,7 @@ int64_t restoration_epoch(const struct backup_source *source, const struct catal
 	return part->epoch ?: catalogue_namespace(catalogue, ns)->head->epoch + 1;
 }
 
-/* Only --at asks for a backup from before `backup: false`. */
+/* A volume that now has `backup: false` is restored from an earlier backup only with --at. */
 bool restoration_wants_backup(const struct backup_source *source, const struct inventory_item *item)
 {
 	return !item || !item->record->unsaved || source->at_s != INT64_MAX;
@@ -49,7 +49,8 @@ const struct listed_backup *restoration_lacking_backup(const struct backup_sourc
 				       source->at_s);
 }
 
-/* The services cannot start without their other lost volumes, even if those are newer than --at. */
+/* Falls back to a backup that is newer than --at, because the services cannot start without their
+ * other lost volumes. */
 const struct listed_backup *restoration_companion_backup(const struct backup_source *source,
 							 const struct inventory *inventory,
 							 const struct restoration *restoration,
@@ -149,7 +150,8 @@ void restoration_select_abandoned(const struct offsite_state *state,
 
 /* --- a restore that has committed without its command */
 
-/* A volume also gets a new generation when it moves. */
+/* Whether the restore has committed. Also requires that the head shows a restore, because a move
+ * gives a volume a new generation too. */
 static bool has_committed(const struct unfinished_restore *restore, const struct head *head)
 {
 	const struct unfinished_restore any = { .backup = head->restored,
@@ -158,7 +160,8 @@ static bool has_committed(const struct unfinished_restore *restore, const struct
 	return unfinished_is_obsolete(restore, head) && unfinished_is_obsolete(&any, head);
 }
 
-/* Without a record, the evidence is a download that is older than the volume's present copy. */
+/* Whether a restore without a record has committed: the head names the backup, and a download is
+ * older than the volume's present copy. */
 static bool has_used_download(const struct inventory *inventory,
 			      const struct restoration *restoration)
 {
@@ -175,7 +178,8 @@ static bool has_used_download(const struct inventory *inventory,
 	return false;
 }
 
-/* What has been lost or removed since needs a new restore. */
+/* Returns false if a volume or the services have been lost or removed since the commit, because a
+ * new restore is then needed. */
 bool restoration_is_intact(const struct inventory *inventory, const struct restoration *restoration)
 {
 	const struct inventory_item *named =
@@ -220,7 +224,8 @@ bool restoration_is_namesake(const struct backup_source *source, const struct he
 	       !restoration_origin(&source->list, head);
 }
 
-/* Whether an earlier command for the whole cluster, which has only options, has left this part. */
+/* Whether an earlier restore of the whole cluster has left this namespace unfinished. The arguments
+ * of such a restore begin with an option. */
 static bool is_left(const struct offsite_state *state, const struct restoration *restoration)
 {
 	const struct unfinished_restore *left = unfinished_find(state, restoration->ns, NULL);
@@ -230,8 +235,8 @@ static bool is_left(const struct offsite_state *state, const struct restoration 
 	       !unfinished_is_obsolete(left, restoration->head);
 }
 
-/* The cluster may have been in use since an unfinished restore, so that one continues with only
- * the namespaces that it has left. */
+/* Continues an unfinished restore without the existing namespaces that it has not left unfinished,
+ * because those namespaces may have been in use since. */
 bool restoration_continue(const struct offsite_state *state, struct restoration *restorations,
 			  size_t count)
 {

@@ -10,7 +10,8 @@
 
 /* --- what the cluster already has */
 
-/* The caller owns *ret. */
+/* Sets *ret to the label of the restore that has imported the volume, if no service has run since,
+ * or else to NULL. The caller owns *ret. */
 static int unused_label(struct ployzctl *ctl, const struct inventory *inventory,
 			const struct head *head, const struct head_volume *record, char **ret)
 {
@@ -127,7 +128,7 @@ static int report_unreadable(struct ployzctl *ctl, const struct restoration *res
 			      (long long)catalogue->number, fault->failure.message);
 }
 
-/* A tar archive without members consists of zeros. */
+/* Imports an empty volume by sending zeros, which form a tar archive without members. */
 static int send_empty(struct ployzctl *ctl, struct deploy_request *request)
 {
 	_cleanup_close_ int fd = restic_file(NULL);
@@ -231,8 +232,8 @@ struct providing {
 	char *id;	    /* the one to deploy; another image store gives an image another id */
 };
 
-/* Loads the image on `machine`, unless one of `holders` has it. A name that the cluster has keeps
- * its meaning. */
+/* Loads the image on `machine`, unless one of `holders` has it. Uses a generated name if the
+ * cluster has another image under the manifest's name. */
 static int provide_image(struct providing *image, char *const *holders, const char *machine)
 {
 	struct ployzctl *ctl = image->repository->ctl;
@@ -266,7 +267,8 @@ static bool runs_on(const struct providing *image, const struct layout *layout, 
 	return !facts || arch_runs(facts->arch, image->part->arch);
 }
 
-/* If no machine has the image's architecture, the deploy pulls another one from its registry. */
+/* Loads the image on one machine of its architecture. Loads nothing if there is no such machine,
+ * because the deploy then pulls another image from the registry. */
 static int provide_once(struct providing *image, const struct layout *layout)
 {
 	const char *loader = NULL;
@@ -296,7 +298,8 @@ static int provide_service(struct providing *image, const struct layout *layout,
 	return code;
 }
 
-/* The restore of one volume leaves most services as they are. */
+/* Whether the deploy needs the service's image. The restore of one volume needs only the images of
+ * the services whose slots change. */
 static bool needs_image(const struct restoration *restoration, const char *service)
 {
 	const struct plan *plan = restoration->plan;
@@ -364,7 +367,7 @@ int restoration_fills(const struct restoration *restoration, const struct invent
 	return 0;
 }
 
-/* Returns the saved names of the services whose data is restored. */
+/* Returns the saved hostnames of the services whose data is restored. */
 static struct pairs saved_hostnames(const struct restoration *restoration)
 {
 	const struct pairs *all = &restoration->saved->head->hostnames;
@@ -419,7 +422,8 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 		restoration->done = true;
 		return 0;
 	}
-	/* A namespace that exists stays what it is. */
+	/* Sets the lineage only for a new namespace, so that an existing namespace does not become
+	 * a branch. */
 	if (!task->n_fills && !runs)
 		task->lineage = restoration->lineage;
 	code = filling_plan(&filling) ?: deploy_task_submit(task);

@@ -127,7 +127,8 @@ static int refuse_other_backup(const struct recovering *recovering, const struct
 			      head->ns);
 }
 
-/* Every namespace of the cluster must be from an earlier attempt. */
+/* Refuses the restore of a whole cluster that has a namespace which is not from an earlier attempt,
+ * unless an unfinished restore continues. */
 static int check_heads(struct recovering *recovering, bool continues)
 {
 	const struct snapshot *snapshot = recovering->inventory.snapshot;
@@ -178,7 +179,7 @@ static int check_whole(struct recovering *recovering)
 							    recovering->count));
 }
 
-/* The namespace of another cluster does not replace its namesake. */
+/* Refuses to replace a namespace with another cluster's namespace of the same name. */
 static int check_namesake(const struct recovering *recovering,
 			  const struct restoration *restoration)
 {
@@ -329,8 +330,9 @@ static int plan(struct recovering *recovering)
 
 /* --- the records of the cluster itself */
 
-/* A namespace may have secrets and a policy before its first deploy, and `system` has credentials
- * for all. A failure here does not keep the services down. */
+/* Imports the records that belong to no restored namespace, once. These include secrets and
+ * policies, because a namespace may have both before its first deploy, and `system` has credentials
+ * for all. Continues after a failure, so that the services still start. */
 static void import_cluster(struct recovering *recovering)
 {
 	const struct importing importing = importing_of(recovering, recovering->newest);
@@ -428,7 +430,8 @@ static int conclude(struct recovering *recovering)
 	return restoration_exit_code(recovering->restorations, recovering->count, recovering->code);
 }
 
-/* The command that continues must not use a later backup, which may have the damaged data. */
+/* Records the restore with the arguments that continue it. Adds --at, because a later backup may
+ * have the damaged data. */
 static void record_begin(const struct recovering *recovering, const char *target)
 {
 	const struct backup_source *source = &recovering->source;

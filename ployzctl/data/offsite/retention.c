@@ -9,7 +9,8 @@
 #define DAY_S (24 * HOUR_S)
 #define EPOCH_WEEKDAY 3 /* the epoch began on a Thursday */
 #define COUNT_MAX 100000
-/* A cluster that shares the repository may still be writing its younger parts. */
+/* The age at which another writer's unfinished parts are removed. A cluster that shares the
+ * repository may still be writing its younger parts. */
 #define FOREIGN_DEBRIS_S (2 * DAY_S)
 
 static const char *const period_names[] = {
@@ -154,14 +155,14 @@ static bool is_in_reach(const struct decision *decision, size_t index)
 	return false;
 }
 
-/* Previews come and go, and would keep every night's backup, so a removed branch keeps only one
- * that was made for it alone. */
+/* Whether the namespace is a branch in a backup of all namespaces. Such a backup is not kept for a
+ * removed branch, because short-lived previews would otherwise keep every nightly backup. */
 static bool is_preview(const struct listed_backup *backup, const char *ns)
 {
 	return strv_contains(backup->branches, ns) && !backup->skipped;
 }
 
-/* A removed namespace has no series, but keeps its last backup. */
+/* Keeps the last backup of each removed namespace, while a rule reaches back to that backup. */
 static void keep_removed(const struct decision *decision)
 {
 	_cleanup_(strv_freep) char **seen = listed_backup_namespaces(&decision->list->backups[0]);
@@ -232,7 +233,8 @@ static size_t select_expired_backups(const struct decision *decision, char ***ex
 	return backups;
 }
 
-/* The namespace's last backup may lack the volume, whose own last backup then decides. */
+/* Judges a volume by the namespace's last backup, or by the volume's own last backup if the
+ * namespace's backup lacks the volume. */
 const char *retention_rewound(const struct backup_list *list)
 {
 	_cleanup_(strv_freep) char **namespaces = listed_backup_namespaces(&list->backups[0]);

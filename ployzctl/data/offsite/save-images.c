@@ -46,7 +46,8 @@ static int check_index(const struct repository *repository, const struct listed_
 			  failure);
 }
 
-/* Makes all images of the last backup with this one known. */
+/* Finds the last backup that has the image `id`, and adds all images of that backup to the known
+ * images. */
 static void search_backups(struct saving *saving, const char *id)
 {
 	const struct listed_backup *backup = backup_with(saving->list, id);
@@ -71,7 +72,8 @@ static void search_backups(struct saving *saving, const char *id)
 
 /* --- the images of the cluster */
 
-/* A registry that runs in the cluster is lost with it. */
+/* Whether the image's registry runs in the cluster, and would therefore be lost with the
+ * cluster. */
 static bool is_own_registry(const struct snapshot *snapshot, const char *reference)
 {
 	_cleanup_free_ char *name = image_qualified(reference);

@@ -37,7 +37,8 @@ char **save_choose_marked(const struct inventory *inventory, const struct offsit
 	return marked;
 }
 
-/* The part of a rewound volume ranks after the standby whose writes it lacks. */
+/* Gives the part of a rewound volume an epoch below the standby's, so that the standby, which has
+ * the lost writes, ranks first. */
 void save_describe_data(const struct inventory *inventory, const struct offsite_state *state,
 			const struct volume_copy *snapshot, struct part *part)
 {

@@ -42,8 +42,8 @@ static const struct inventory_item *item_of(const struct work *work, const char 
 	return inventory_snapshot(&work->inventory, volume, work->name, NULL);
 }
 
-/* The records must be current only if there are volumes. Returns 0, or an exit code after printing
- * an error. */
+/* Lists the namespace's copies. Reads the records again only if there are volumes to save. Returns
+ * 0, or an exit code after printing an error. */
 static int list_copies(struct work *work, enum inventory_depth depth)
 {
 	inventory_clear(&work->inventory);
@@ -76,8 +76,8 @@ static int choose_sites(const struct work *work, char *const *volumes, struct pa
 	return r;
 }
 
-/* Adds the volume to those that are saved. One that looks outdated may just have moved, so leased
- * judges that. */
+/* Adds the volume to those that are saved, if it has data and its snapshot has room. Leaves a
+ * volume that looks outdated for leased to judge, because the volume may just have moved. */
 static int admit_volume(struct work *work, char *volume, struct failure *failure)
 {
 	const struct inventory_item *item = inventory_record(&work->inventory, volume);
@@ -124,7 +124,8 @@ static int survey_volumes(struct work *work)
 
 /* --- the revision and the instant */
 
-/* The head lacks the default names, and those of containers that an earlier release has started. */
+/* Adds the instances' hostnames from the facts, because the head lacks the default names, and those
+ * of containers that an earlier release has started. */
 static int add_hostnames(struct ployzctl *ctl, struct head *head,
 			 const struct head_service *service)
 {
@@ -179,8 +180,9 @@ static int read_revision(struct work *work)
 	return code;
 }
 
-/* The snapshot is refused if the namespace has another revision, so the saved manifest is the one
- * that has written the data. `only` is one volume, or NULL for all. Returns the exit code. */
+/* Reads the revision, and takes a snapshot of the volumes. The snapshot is refused if the namespace
+ * has another revision, so the saved manifest is the one that has written the data. `only` is one
+ * volume, or NULL for all. Returns the exit code. */
 static int capture(struct work *work, char *only)
 {
 	struct ployzctl *ctl = work->saving->ctl;
@@ -222,8 +224,9 @@ static bool may_be_volume(const struct ployzctl *ctl, int code)
 	return (code == EXIT_FAILED || code == EXIT_UNREACHABLE) && !ctl->ended && !ctl->signalled;
 }
 
-/* Tries each volume alone. These snapshots are of different instants, so none is saved. agentd
- * removes one that stays. */
+/* Takes a snapshot of each volume alone, and adds the failing volumes to `lost`. Removes these
+ * snapshots, because they are of different instants. If a removal fails, agentd removes the
+ * snapshot later. */
 static int exclude_failing(struct work *work)
 {
 	struct ployzctl *ctl = work->saving->ctl;
@@ -282,7 +285,8 @@ static void find_snapshots(struct work *work)
 	}
 }
 
-/* Returns 1 if that machine cannot run restic, and has not touched the export. */
+/* Has the volume's machine upload the volume. Returns 1 if that machine cannot run restic, and has
+ * not touched the export. */
 static int put_there(struct saving *saving, struct turn_export *export, struct part *part,
 		     struct failure *failure)
 {
@@ -329,8 +333,8 @@ static int put_volume(struct work *work, struct turn_export *export, struct fail
 	return 0;
 }
 
-/* agentd removes a snapshot that stays here, but only when it has made none for a minute. Returns
- * like list_copies(). */
+/* Uploads each volume and removes its snapshot, because agentd removes a leftover snapshot only
+ * when it has made none for a minute. Returns like list_copies(). */
 static int put_volumes(struct work *work)
 {
 	struct ployzctl *ctl = work->saving->ctl;
@@ -360,7 +364,8 @@ static int put_volumes(struct work *work)
 	return 0;
 }
 
-/* Without a snapshot, leased names no data that the backup lacks. */
+/* Warns of the data that the backup lacks, because leased gives that warning only when it takes a
+ * snapshot. */
 static int warn_lacking(struct work *work)
 {
 	const int code = list_copies(work, INVENTORY_STATES);

@@ -9,7 +9,8 @@ static void add_copy(struct offsite_saved *row, char *volume, struct offsite_cop
 						  copy.backup, copy.mark });
 }
 
-/* With another machine's clock, --at the instant must still select this backup. */
+/* Returns no time before the start of the backup, so that --at with the result selects this backup
+ * even if the clock of the snapshot's machine is behind. */
 int64_t saved_instant(const struct catalogue *catalogue, const struct saved_namespace *saved)
 {
 	uint64_t taken_usec = 0;
@@ -35,7 +36,8 @@ static void add_copies(const struct offsite_state *state, const struct catalogue
 			copy.mark = &mark;
 		else if (offsite_copy_of(state, row->ns, part->name, &before))
 			copy.mark = before.mark;
-		/* The pinned backup has the newer writes. */
+		/* Keeps the previous record of a rewound volume, because the pinned backup has the
+		 * newer writes. */
 		if (part->rewound && copy.mark &&
 		    strv_contains(catalogue->link.pinned, copy.mark->backup))
 			offsite_copy_of(state, row->ns, part->name, &copy);

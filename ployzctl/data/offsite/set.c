@@ -136,8 +136,9 @@ static void take_rules(const struct setup *setup, const struct offsite_settings 
 		options->images ? streq(options->images, "own") : earlier->own_images;
 }
 
-/* What the command line leaves out stays as it was. The recovery file of an interrupted command may
- * have the only copy of the password. */
+/* Fills in what the command line leaves out from the earlier settings. Also uses an existing
+ * recovery file, because the file of an interrupted command may have the only copy of the
+ * password. */
 static void complete(struct setup *setup)
 {
 	struct recovery *recovery = setup->wanted->recovery;
@@ -155,7 +156,8 @@ static void complete(struct setup *setup)
 		recovery->ssh_key = xstrdup(earlier->ssh_key);
 	if (earlier && !setup->options->accept_host_key)
 		recovery->known_hosts = xstrdup(earlier->known_hosts);
-	/* The repository may have moved, with the backups that need the same keys. */
+	/* Tries the previous keys at a new location too, because the repository may have moved
+	 * there with its backups. */
 	if (!earlier && setup->before)
 		earlier = setup->before->recovery;
 	setup->given_password = recovery->password;
@@ -206,8 +208,9 @@ static int ensure_file(const struct setup *setup)
 	return json_equal(wanted, filed) ? 0 : refuse_file(setup);
 }
 
-/* The scheduled runs of an installed system have their own user, and restic.c runs restic as the
- * owner of the directory. If this fails, restic or the test from the machines reports it. */
+/* Creates the directory for the user of the scheduled runs on an installed system, because restic.c
+ * runs restic as the directory's owner. Ignores a failure, which restic or the test from the
+ * machines reports. */
 static void prepare_directory(const struct setup *setup)
 {
 	const char *path = setup->wanted->recovery->repository;
@@ -250,7 +253,8 @@ static int renew_keys(struct setup *setup, const struct failure *unopened)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	/* The earlier repository may return, and only the password distinguishes the two. */
+	/* Refuses to create the repository again with the same password, because the earlier
+	 * repository may return, and only the password distinguishes the two. */
 	if (setup->given_password && has_previous_password(setup) && is_same_repository(setup))
 		return session_refuse(FAILURE_REFUSED,
 				      "to create it again, change or remove RESTIC_PASSWORD, and "
@@ -315,7 +319,8 @@ static int check_owner(const struct setup *setup, const struct backup_list *list
 		return session_refuse(
 			FAILURE_REFUSED, "name its recovery file with --recovery-file",
 			"cannot use repository %s: its backups need another key", name);
-	/* The default rules would remove what longer ones have kept. */
+	/* Takes the repository's retention rules, because the default rules could remove backups
+	 * that those rules have kept. */
 	take_rules(setup, rules);
 	return 0;
 }
@@ -330,7 +335,8 @@ static int list_backups(struct setup *setup, struct backup_list *ret, struct fai
 	return r;
 }
 
-/* An interrupted command has left new keys in the file, and may have created the repository. */
+/* Lists the backups, and tries both the cluster's keys and the recovery file's, because an
+ * interrupted command may have created the repository with the new keys in the file. */
 static int list_with_either_keys(struct setup *setup, struct backup_list *ret,
 				 struct failure *failure)
 {
@@ -346,8 +352,9 @@ static int list_with_either_keys(struct setup *setup, struct backup_list *ret,
 	return use_keys(setup, other, failure) ?: list_backups(setup, ret, failure);
 }
 
-/* restic 0.14 fails alike for a repository that is absent and one that does not answer; its `init`
- * replaces none. */
+/* Tries to create the repository if the listing fails, because restic 0.14 fails alike for an
+ * absent repository and one that does not answer. The attempt is safe, because `init` replaces no
+ * repository. */
 static int open_or_create(struct setup *setup)
 {
 	struct recovery *recovery = setup->wanted->recovery;
@@ -423,7 +430,8 @@ static int probe_machines(const struct setup *setup, const struct snapshot *snap
 			else
 				task_clear(&tasks[running]);
 		}
-		/* A machine without an operator runs no schedule. */
+		/* Ignores a machine without an operator, because such a machine runs no
+		 * schedule. */
 		if (failure_is_set(&failure) && failure.code != FAILURE_NOT_READY)
 			report_probe(setup, machines[next - 1], &failure, &code);
 		await_pause(ctl, PROBE_POLL_USEC);
@@ -442,7 +450,7 @@ static int probe_machines(const struct setup *setup, const struct snapshot *snap
 	return ctl->ended ? await_report(ctl, NULL) : code;
 }
 
-/* Every machine must see the snapshot that this command has just written, and take a lock. */
+/* Writes a test snapshot, and checks that every machine can read the snapshot and take a lock. */
 static int test(const struct setup *setup)
 {
 	struct ployzctl *ctl = setup->ctl;
@@ -473,7 +481,8 @@ static int test(const struct setup *setup)
 	return code;
 }
 
-/* A restore takes the rules from the repository, also if no backup follows this command. */
+/* Writes new retention rules to the repository, so that a restore finds the rules even if no backup
+ * follows this command. */
 static int record_rules(const struct setup *setup)
 {
 	_cleanup_free_ char *id = id_new();
@@ -535,7 +544,8 @@ static int add_schedule(struct setup *setup, struct failure *failure)
 	return r;
 }
 
-/* Nothing is written while a backup runs, since the test removes a snapshot. */
+/* Sets up the repository, the settings and the schedule. Takes the turn first, because the test
+ * removes a snapshot and so must not run during a backup. */
 static int configure(struct setup *setup)
 {
 	struct ployzctl *ctl = setup->ctl;

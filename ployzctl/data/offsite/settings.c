@@ -38,7 +38,8 @@ int settings_read_file(const char *path, const char *next, struct recovery **ret
 	if (code)
 		return code;
 	json = json_bounded(text, strlen(text), 0, NULL);
-	/* A note in a password manager may have a title, and other spaces and quotes. */
+	/* Parses again from the first brace, with plain spaces and quotes, because a note in a
+	 * password manager may have a title, and other spaces and quotes. */
 	if (!json && strchr(text, '{')) {
 		char *start = strchr(text, '{');
 
@@ -132,7 +133,8 @@ int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct
 			   ctl->verb->name);
 }
 
-/* Other rules or credentials do not change what the repository's password opens. */
+/* Collects the removed machines that know an earlier version with the same repository password,
+ * because that password still opens the repository. */
 static int find_knowing(struct ployzctl *ctl, const struct recovery *recovery, char ***ret,
 			struct failure *failure)
 {

@@ -32,7 +32,7 @@ static int take_key(const char *path, struct recovery *recovery)
 	if (!strstr(text, "PRIVATE KEY-----"))
 		return session_refuse(FAILURE_INVALID, "name the file without .pub",
 				      "cannot use %s: it is not a private key for ssh", path);
-	/* ssh refuses a key without its last line end. */
+	/* Adds a missing final newline, because ssh refuses a key without one. */
 	recovery->ssh_key = xasprintf("%s%s", text, text[strlen(text) - 1] == '\n' ? "" : "\n");
 	return 0;
 }
@@ -42,7 +42,8 @@ int source_credentials(const char *env_file, const char *ssh_key, struct recover
 	return take_variables(env_file, recovery) ?: take_key(ssh_key, recovery);
 }
 
-/* What the options leave out stays, unless it is for another kind of repository. */
+/* Overrides the recovery settings with the options. Keeps the other credentials, unless they are
+ * for another kind of repository. */
 static int apply_options(const struct source_options *options, struct backup_source *source)
 {
 	_cleanup_(recovery_freep) struct recovery *old = steal(source->recovery);
@@ -102,7 +103,8 @@ static int read_recovery(struct ployzctl *ctl, const char *from, struct recovery
 	return 0;
 }
 
-/* The cluster's record does not apply to a repository to which the cluster has never written. */
+/* Returns `state`, or NULL for a repository that the cluster has never used, to which the record
+ * does not apply. */
 static const struct offsite_state *record_for(const struct backup_source *source,
 					      const struct offsite_state *state)
 {
@@ -132,7 +134,7 @@ int source_read_schedule(struct ployzctl *ctl, struct schedule_record **ret,
 	return r;
 }
 
-/* `side` may be NULL. */
+/* Marks which backups are the cluster's own. `side` is the backup id from --side, or NULL. */
 static int judge_chain(struct ployzctl *ctl, const char *side, struct backup_source *source)
 {
 	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
@@ -314,7 +316,8 @@ void source_clear(struct backup_source *source)
 	backup_origin_free(source->origin);
 }
 
-/* A recovery file must also work while the context's cluster is lost. */
+/* Whether a machine must run restic because this computer lacks it. Otherwise the command does not
+ * connect, because a recovery file must also work while the context's cluster is lost. */
 static bool needs_machine(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

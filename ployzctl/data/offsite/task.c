@@ -195,7 +195,8 @@ static uint64_t poll_interval(uint64_t begun_usec)
 	return MAX2(usec, POLL_MIN_USEC);
 }
 
-/* The task outlasts a short silence of its machine. */
+/* Retries transient failures for OFFSITE_TASK_IDLE_USEC, because the task keeps running during a
+ * short silence of its machine. */
 int task_await(struct ployzctl *ctl, struct remote_task *task, struct part *ret,
 	       struct failure *failure)
 {

@@ -49,7 +49,8 @@ static int start_backup(const struct repository *repository, char *const *tags, 
 	return restic_start(repository, (const char *const *)arguments, input, -1, ret, failure);
 }
 
-/* The last line of restic's output is its summary. */
+/* Waits for restic, checks the size, and takes the snapshot's id from the summary in the last line
+ * of the output. */
 static int finish_backup(struct restic *restic, struct part *part, struct failure *failure)
 {
 	_cleanup_free_ char *output = NULL;
@@ -116,7 +117,8 @@ static int deposit_start(struct deposit *deposit, const struct repository *repos
 	return r;
 }
 
-/* `r` is the result of the source. If restic has failed, that is the cause of its failure. */
+/* Completes the part if `r`, the result of the source, is no error. If both the source and restic
+ * have failed, reports restic's failure, which is the cause. */
 static int deposit_finish(struct deposit *deposit, int r, struct part *part,
 			  struct failure *failure)
 {

@@ -53,7 +53,8 @@ static void on_timer(void *userdata)
 		return;
 	}
 	timer_arm(turn->timer, RENEW_USEC);
-	/* The export itself reports what has become of a snapshot. */
+	/* Repeats the requests of the waiting exports, so that agentd keeps their snapshots.
+	 * Ignores the answers, because each export later reports a missing snapshot itself. */
 	for (size_t i = 0; i < turn->n_exports; i++)
 		bus_ask(ctl->bus, SUBJECT_COPY_EXPORT, turn->exports[i].machine,
 			&turn->exports[i].request, REQUEST_USEC, NULL, NULL, NULL);
@@ -127,7 +128,8 @@ int turn_renew(struct turn *turn, struct failure *failure)
 	return r;
 }
 
-/* A store that was recovered or restored has the last backups only in its log. */
+/* Updates the state from its copy in the log, because a store that was recovered or restored has
+ * the last backups only in its log. */
 static int catch_up(struct turn *turn, struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
@@ -136,7 +138,7 @@ static int catch_up(struct turn *turn, struct failure *failure)
 	_cleanup_free_ struct stream_entry *entry = NULL;
 	const int r = await_raw_entry(turn->ctl, &query, &entry, failure);
 
-	/* This command replaces an entry that cannot be decoded. */
+	/* Ignores an entry that cannot be decoded, because this command replaces the entry. */
 	if (entry && codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
 				 (void **)&logged, NULL) == 0)
 		offsite_catch_up(&turn->state, logged);
@@ -224,7 +226,7 @@ void turn_use_repository(struct turn *turn, const char *repository)
 	free(state->repository);
 	state->repository = xstrdup(repository);
 	state->since_s = offsite_now_s();
-	/* The ids stay, because the same repository may have moved. */
+	/* Resets the chain but keeps its backup ids, because the same repository may have moved. */
 	if (state->chain) {
 		state->chain->serial++;
 		state->chain->number = 0;

@@ -15,7 +15,8 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_offsite_verify = { rows, sizeof(struct verify_options), NULL };
 
-/* A retention may move the packs under a reader, so a part gets a second attempt. */
+/* Returns whether the part is intact. Tries twice, because a concurrent retention may move restic's
+ * packs during the read. */
 static bool verify_part(const struct repository *repository, const char *ns, const char *kind,
 			const struct part *part)
 {
@@ -56,7 +57,8 @@ static bool verify_whole(const struct backup_source *source, const struct saved_
 	return !damaged && !saved->lacks && !saved->lost;
 }
 
-/* A restore takes a volume that the backup lacks from an earlier one, so that part is read. */
+/* Reports a volume that the backup lacks. Verifies the volume's part in an earlier backup, because
+ * a restore would use that part. */
 static void report_lacking(struct backup_source *source, const char *ns, const char *volume)
 {
 	const struct listed_backup *backup =
@@ -125,7 +127,7 @@ int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)
 
 	if (code)
 		return code;
-	/* The cache would hide damage to the index and to the trees. */
+	/* Disables restic's cache, which would hide damage to the index and to the trees. */
 	source.repository.uncached = true;
 	if (command->words[0])
 		return verify_namespace(&source, command->words[0]);

@@ -63,7 +63,8 @@ static bool is_complete(const struct task_order *order)
 	return false;
 }
 
-/* timerd's unit may also write to its own state and to a private /tmp, where no backup is safe. */
+/* Whether timerd's unit would write the repository to a directory outside /mnt. There the unit can
+ * write only to its own state and to a private /tmp, where no backup is safe. */
 static bool is_private_directory(const struct repository *repository)
 {
 	const struct passwd *user = getpwnam(UNIT_USER);
@@ -112,7 +113,7 @@ static int put(const struct repository *repository, const struct task_order *ord
 					failure);
 	if (r < 0)
 		return r;
-	/* A text has no digest, but the schema requires one. */
+	/* Sets a placeholder, because a text has no digest and the schema requires one. */
 	if (!part->digest)
 		part->digest = xstrdup("-");
 	answer->part = steal(part);
