@@ -80,7 +80,7 @@ const struct service *workload_spec(const struct workload *workload, const struc
 					    : NULL;
 }
 
-/* The text is that of curl and wget with a time limit of their own. */
+/* Also matches "timed out", which curl and wget print when their own time limit expires. */
 bool workload_is_slow(const struct instance *instance)
 {
 	return instance && instance->unhealthy && instance->reason &&
