@@ -311,7 +311,7 @@ format:
 
 install-client: $(BUILD)/bin/ployzctl
 	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/ployzctl
-	install -D -m 644 man/ployzctl.1 $(DESTDIR)$(PREFIX)/share/man/man1/ployzctl.1
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 $(filter-out %-dev.1,$(filter %.1,$(MANUALS)))
 	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
 	install -D -m 644 ployzctl/meta/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
 	$(foreach file,$(wildcard docs/*.md docs/images/*),install -D -m 644 $(file) $(DESTDIR)$(PREFIX)/share/doc/ployz/$(file) &&) :

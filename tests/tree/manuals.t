@@ -82,6 +82,14 @@ same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$re
 
 # --- ployzctl's verbs: the arguments of each, its own options and no others
 
+groups=$(cd man && printf '%s\n' ployzctl-*.1 | grep -vx ployzctl-dev.1)
+for page in ployzctl.1 $groups; do
+	cat "$work/$page.items"
+done >"$work/verb-pages.items"
+page_verbs() {
+	items "$1" DESCRIPTION |
+		awk -F "$tab" '$1 !~ /^(Index of the verbs|Features|Times|Targets)?$/ && $2 == "" && $3 ~ /^[a-z]/ {print $3}'
+}
 verbs=$(ployzctl help | sed -n 's/^  \([a-z][a-z-]\{1,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
 verbs="$verbs
 schema"
@@ -89,8 +97,11 @@ usages=$(printf '%s\n' "$verbs" | while read -r verb; do
 	# shellcheck disable=SC2086 # one word or two
 	ployzctl $verb --help | sed -n '1s/^Usage: ployzctl //p'
 done)
-same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $1 != "Features" && $1 != "Times" && $1 != "Targets" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
-	'ployzctl(1) has every verb with its arguments'
+same "$(page_verbs verb-pages)" "$usages" 'the pages of ployzctl have every verb with its arguments'
+for page in $groups; do
+	same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" -v page="${page%.1} 1" '$3 == page {gsub(/, /, "\n", $4); print $4}' |
+		cut -d ' ' -f 1)" "$(page_verbs "$page" | cut -d ' ' -f 1)" "the index in ployzctl(1) has the verbs of $page"
+done
 global=$(ployzctl --help | help_options | cut -f 1)
 same "$(page_options ployzctl.1 '' | cut -f 1)" "$global" 'ployzctl(1) has the options of all verbs'
 printf '%s\n' "$usages" | while read -r usage; do
@@ -100,11 +111,11 @@ printf '%s\n' "$usages" | while read -r usage; do
 	verb=$(echo "$usage" | sed 's/ [^a-z].*//; s/ [A-Z].*//')
 	# shellcheck disable=SC2086
 	own=$(ployzctl $verb --help | help_options | cut -f 1)
-	listed=$(page_options ployzctl.1 "$usage" | cut -f 1)
+	listed=$(page_options verb-pages "$usage" | cut -f 1)
 	[ "$(printf '%s\n' "$own" | sort)" = "$(printf '%s\n' "$listed" | sort)" ] ||
 		echo "$verb: the page lists: $(echo "$listed" | xargs); the program: $(echo "$own" | xargs)"
 done >"$work/verbs"
-is "$(cat "$work/verbs")" '' "ployzctl(1) lists every verb's own options, and no others"
+is "$(cat "$work/verbs")" '' "the pages list every verb's own options, and no others"
 
 same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 == "Features" {print $3}')" \
 	"$(sed -n 's/^FEATURE(.*"\(.*\)")$/\1/p' lib/base/features.def)" 'ployzctl(1) has every feature'
@@ -232,6 +243,7 @@ done)" '' 'it installs the documents that the pages name'
 
 ok 'make install-client' make -s -o "$BUILD/bin/ployzctl" install-client BUILD="$BUILD" DESTDIR="$work/client" PREFIX=/usr
 is "$(diff -r docs "$work/client/usr/share/doc/ployz/docs" 2>&1)" '' 'the client has the guides too, with their images'
+same "$(ls "$work/client/usr/share/man/man1")" "$(printf 'ployzctl.1\n%s' "$groups")" 'and the pages of all verbs'
 
 # Prints the wire format from the page and from the programs, with one line for each subject and field.
 page_subjects() {
