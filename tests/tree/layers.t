@@ -59,7 +59,15 @@ except ployzctl/core/usage.c n_verbs the size of that table
 except ployzctl/core/arguments.c verbs_nearest a misspelt verb is looked up in that table, with an array of its size
 END
 
-# `cycle DIR/ FILE…`: files that use each other. HACKING.md gives the reasons.
+# `cycle DIR/ FILE…`: files that use each other.
+# - meshd's `tracker/tracker.c` and `batch.c`. The tracker sends its periodic exchange of notes as a batch, and every
+#   batch merges the notes in its answers into the tracker, so that no caller can forget to do so.
+# - agentd's `instance/control*.c`, `inheritance.c` and `writers.c`. They are one state machine: a transition sends a
+#   request to the engine, and the answer raises the next event.
+# - `lib/bus/bus*.c`. They implement one object: the connection passes each reply to its request, and a request that
+#   waits sends others.
+# - placerd's `planner/filter.c`, `image.c` and `newest.c`. A machine is eligible only if it can get the image, and a
+#   build is chosen only if it runs on an eligible machine.
 cat >>"$work/table" <<'END'
 cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
 cycle lib/bus/ bus.c bus-ask.c bus-request.c bus-seal.c bus-serve.c bus-sign.c bus-wait.c
