@@ -1,8 +1,8 @@
 #!/bin/sh
 # test: long, 200 s
 # An attacker controls one of three machines, with its keys and passwords. This tests the attacks on the other machines
-# and the protections that refuse them. The last section confirms the abilities that docs/security.md lists under Trust
-# between machines.
+# and the protections that refuse them. The last section confirms the abilities that ployz(8) lists under
+# "A compromised machine".
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/nats.sh
@@ -270,10 +270,10 @@ end_pid "$flood"
 appends() {
 	[ "$(printf 'LMSG _R_.%s %d\t%s\n' "$1" "${#2}" "$2" | leaf m2 try)" = accepted ]
 }
-ok 'as docs/security.md says: it can append every entry of the log' within 20 appends ployz.v1.intent.operator.evil '{"name":"evil"}' ||
+ok 'as ployz(8) says: it can append every entry of the log' within 20 appends ployz.v1.intent.operator.evil '{"name":"evil"}' ||
 	diag "$(tail -n 30 "$work/lab.log")"
 like "$(bus_of m2 leased request "ployz.v1.$m1.agentd.list" '{}')" '"ok"' \
-	'as docs/security.md says: it can command the agentd of another machine'
+	'as ployz(8) says: it can command the agentd of another machine'
 
 
 # Forged records, which the other machines ignore.

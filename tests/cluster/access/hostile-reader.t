@@ -133,7 +133,7 @@ forged='{"kind":"line","machine":"m","at":"2026-01-01T00:00:00Z","namespace":"sh
 	printf 'LMSG %s %d\t%s\n' "ployz.v1.progress.$m1.$stream" ${#forged} "$forged"
 } | on m2 perl tests/lib/leaf.pl "$store" 7422 "$lab/m2/etc/credentials/bus.seed" try >"$work/sent"
 is "$(sort -u "$work/sent")" accepted 'the store accepts the messages'
-ok 'as docs/security.md says: it forges output' within 20 grep -q forged-line "$work/followed"
+ok 'as ployz(8) says: it forges output' within 20 grep -q forged-line "$work/followed"
 is "$(grep -c forged-line "$work/followed")" 1 'but a message that cannot be decrypted is dropped'
 
 # The fake engine repeats its line at each renewal of the stream.
@@ -168,7 +168,7 @@ absent() {
 }
 case $version in
 2.10.*)
-	ok 'as docs/security.md says: it reads requests between other machines' has_recorded "^ployz\.v1\.$m3\.leased\.deploy .*shop-m3"
+	ok 'as ployz(8) says: it reads requests between other machines' has_recorded "^ployz\.v1\.$m3\.leased\.deploy .*shop-m3"
 	ok 'it receives replies to others' has_recorded "^_INBOX\.operator\.$m1\..* Ployz-Sealed: "
 	ok 'and their progress' has_recorded "^ployz\.v1\.progress\.$m1\..* Ployz-Sealed: "
 	;;

@@ -98,14 +98,14 @@ ok "refused: it deletes a stream in the name of the members' account (mappings o
 # --- a member
 
 sends member _R_.ployz.v1.intent.operator.member "$inbox" '{"name":"member"}'
-ok 'as docs/security.md says: a member appends every entry' within 30 has_entry operator.member
+ok 'as ployz(8) says: a member appends every entry' within 30 has_entry operator.member
 hears member member overhear '_INBOX.>'
 overhears() {
 	as meshd publish _INBOX.operator.mother.a.b '{}'
 	grep -q mother "$work/member"
 }
 case $version in
-2.10.*) ok 'as docs/security.md says: it reads answers to other machines' within 30 overhears ;;
+2.10.*) ok 'as ployz(8) says: it reads answers to other machines' within 30 overhears ;;
 *) ok 'it does not read answers to other machines' never overhears ;;
 esac
 # An acknowledgement is answered by an empty message, on any subject.
@@ -115,7 +115,7 @@ deletes() {
 	sends member '$JS.ACK.PLOYZ_FACTS.c.1.1.1.1.0' '$JS.API.STREAM.DELETE.PLOYZ_MANIFESTS' +WPI
 	is_deleted PLOYZ_MANIFESTS
 }
-ok 'as docs/security.md says: it deletes a stream' within 30 deletes
+ok 'as ployz(8) says: it deletes a stream' within 30 deletes
 
 # --- without a key
 
