@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: gate, 1 s
-# No decision depends on the wording of a message. Only ployzctl/core/older-text.c compares one with a literal text, and the
+# No decision depends on the wording of a message. Only the files older*.c compare one with a literal text, and the
 # words that leased replaces in a hint come from NEXT_DEPLOY.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -37,7 +37,7 @@ meshd/store/snapshot.c: "archive/tar"
 ployzctl/client/workload/workload-state.c: "timed out"
 END
 # shellcheck disable=SC2046 # a list of files
-is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed timerd -name '*.[ch]' ! -name older-text.c) |
+is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed timerd -name '*.[ch]' ! -name 'older*.c') |
 	grep -vxFf "$work/foreign")" '' 'no program compares its own messages with a text'
 # shellcheck disable=SC2046
 is "$(literal_steps $(find agentd leased placerd -name '*.[ch]'))" '' 'the hints of a deploy use NEXT_DEPLOY'
