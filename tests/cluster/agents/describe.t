@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: long, 200 s; needs: agents feeds-image
-# `describe` on the cluster of docs/tutorial.md, with real engines: its size, narrow keys, and an incident.
+# `describe` on the cluster of examples/feeds, with real engines: its size, narrow keys, and an incident.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -37,7 +37,7 @@ prepare deploy -f "$work/feeds.yaml" --why 'poll more often'
 prepare rollback feeds
 within 60 has_no_problems || bail "the cluster has problems: $(problems_of m1)"
 
-# --- the tutorial's cluster
+# --- the example's cluster
 
 run on m1 --json describe
 json_size=$(wc -c <"$work/run.out")

@@ -2,7 +2,7 @@
 # test: long, 200 s; needs: clients dist package release-1379838e
 # The client archive upgrades three machines from the package of 1379838e, and then their nats-server, under requests. The
 # upgrade of the package keeps the nats-server, and opens nothing on IPv6. At the end the stores' machines are
-# downgraded as docs/operations.md describes, and upgraded again.
+# downgraded as docs/upgrade.md describes, and upgraded again.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/hosts/install/install.sh

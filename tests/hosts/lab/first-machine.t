@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: long, 200 s; needs: clients feeds-image package
-# Follows the tutorial on three booted machines, runs examples/feeds, and then loses the first machine for good. Root on
+# Follows install.md on three booted machines, runs examples/feeds, and then loses the first machine for good. Root on
 # another machine must be able to remove it and to deploy, and no row may be lost.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -63,7 +63,7 @@ for machine in m1 m2 m3; do
 done
 lab_install m1
 
-# --- the tutorial's commands; one secret is stored before the others join
+# --- the guide's commands; one secret is stored before the others join
 
 run_or_bail 'init' on m1 ployzctl init shop
 run_or_bail 'a secret before the joins' store_secret m1 db-password password-of-the-database

@@ -3,7 +3,7 @@
 # Runs the commands of the guide's recipe for previews, as they are written there.
 
 recipe() { # recipe NUMBER: prints that block of commands.
-	sed -n '/^### Preview environments/,/^## /p' docs/data.md | awk -v RS= -v n="$1" '/^    / && ++block == n'
+	sed -n '/^## Preview environments/,/^## /p' docs/branches.md | awk -v RS= -v n="$1" '/^    / && ++block == n'
 }
 
 # ci_job NUMBER NAME: runs a block as a CI job does, with a checkout that has no .env, and a SECRET_KEY of its own.

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # tests/cluster/feeds/feeds.t and its libraries set the variables
-# Deploys the example as docs/tutorial.md does, and prepares the database for the writers.
+# Deploys the example as its README.md does, and prepares the database for the writers.
 
 admin_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
 
