@@ -307,7 +307,7 @@ static void test_row(const struct row *row, int64_t epoch)
 	}
 	offer = copy_ranking_offer(&(struct copy_search){ head, "data", head_volume_at(head, 0),
 							  manifest, machines, count, &offsite,
-							  epoch == NOT_KNOWN, false });
+							  epoch == NOT_KNOWN, false, NULL });
 	is(offer ?: "none", row->expected ?: "none", row->name);
 	for (size_t i = 0; i < ARRAY_SIZE(ids); i++)
 		volume_listed_free(lists[i]);
