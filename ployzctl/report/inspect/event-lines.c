@@ -1,4 +1,5 @@
 /* Formats log entries as text for `ployzctl events` (pure). */
+#include "lib/bus/head-decode.h"
 #include "lib/model/cluster/alert.h"
 #include "lib/model/cluster/invite.h"
 #include "lib/model/gateway/pause.h"
@@ -485,8 +486,8 @@ void event_lines(struct event_memory *memory, const struct stream_entry *entry, 
 
 		if (!subject_match(kind->subject, entry->subject, &a, &b))
 			continue;
-		if (codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object,
-				&failure) < 0)
+		if (head_decode_or_parse(schema, entry->subject, entry->data, entry->size, &object,
+					 &failure) < 0)
 			strv_push(ret_lines, xasprintf("cannot decode the entry: %s%s%s",
 						       failure.path ? failure.path : "",
 						       failure.path ? " " : "", failure.message));

@@ -10,6 +10,8 @@ static char *state_text(const struct ps_listing *listing, const struct instance_
 		return xasprintf("%s for deploy %s",
 				 instance->state == INSTANCE_STOPPED ? "ended" : "running",
 				 instance->deploy ? instance->deploy : "-");
+	if (strv_contains(listing->snapshot->undecodable, instance->ns))
+		return xasprintf("%s, revision unknown", state);
 	return xasprintf("%s%s", state,
 			 ps_is_committed(listing, instance) ? "" : ", not committed");
 }
