@@ -21,10 +21,10 @@ my (%running, $stopped, @period, $were_idle);
 
 sub now { return clock_gettime CLOCK_MONOTONIC }
 
-# Returns the time, and the idle and the total ticks of all processors.
+# Returns the time, and the idle and the total ticks of all processors. Work with a lowered priority counts as idle.
 sub ticks {
 	my (undef, @ticks) = split ' ', (Job::lines_of '/proc/stat')[0];
-	return now, $ticks[3], sum0 @ticks[ 0 .. 7 ];
+	return now, $ticks[1] + $ticks[3], sum0 @ticks[ 0 .. 7 ];
 }
 
 sub measure_idleness {
