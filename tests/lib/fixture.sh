@@ -206,20 +206,21 @@ start_listener() {
 # Prints an unused port below the ephemeral range, so that no client can take the port while its server restarts. A test
 # never gets the same port twice.
 free_port() {
-	perl -MIO::Socket::INET -e '
-		my %at = (LocalAddr => "127.0.0.1");
+	perl -MSocket -e '
 		my %given;
 		if (open my $ports, "<", $ARGV[0]) {
 			chomp, $given{$_} = 1 while <$ports>;
 		}
+		sub is_free {
+			socket my $socket, AF_INET, $_[1], 0 or die "cannot open a socket: $!\n";
+			return bind $socket, pack_sockaddr_in $_[0], INADDR_LOOPBACK;
+		}
 		for (1 .. 1000) {
-			$at{LocalPort} = 10240 + int rand 22528;
-			next if $given{$at{LocalPort}};
-			my $tcp = IO::Socket::INET->new(%at, Listen => 1) or next;
-			IO::Socket::INET->new(%at, Proto => "udp") or next;
+			my $port = 10240 + int rand 22528;
+			next if $given{$port} || !is_free($port, SOCK_STREAM) || !is_free($port, SOCK_DGRAM);
 			open my $ports, ">>", $ARGV[0] or die "$ARGV[0]: $!\n";
-			print $ports "$at{LocalPort}\n";
-			print $at{LocalPort};
+			print $ports "$port\n";
+			print $port;
 			exit;
 		}
 		die "no free port\n"' "$work/ports"
@@ -239,8 +240,10 @@ child_of() {
 	done
 }
 
+# listens HOST:PORT. It does without IO::Socket, which is slow to load.
 listens() {
-	perl -MIO::Socket::INET -e 'exit !IO::Socket::INET->new(PeerAddr => $ARGV[0], Timeout => 1)' "$1"
+	perl -MSocket -e '($host, $port) = split /:/, $ARGV[0]; $SIG{ALRM} = sub { exit 1 }; alarm 1;
+		exit !(socket($s, AF_INET, SOCK_STREAM, 0) && connect $s, pack_sockaddr_in $port, inet_aton($host) // exit 1)' "$1"
 }
 
 # With TEST_DOCKER=newest, the engines that a test starts and their client are those of tests/setup/docker.

@@ -123,7 +123,8 @@ status() {
 
 # haproxy_command COMMAND: sends the command to HAProxy's runtime socket.
 haproxy_command() {
-	perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new($ARGV[0]) or die; print $s "$ARGV[1]\n"; print <$s>' \
+	perl -MSocket -e 'socket($s, AF_UNIX, SOCK_STREAM, 0) && connect($s, pack_sockaddr_un $ARGV[0]) or die;
+		syswrite $s, "$ARGV[1]\n"; print <$s>'  \
 		"$run_dir/haproxy.sock" "$1"
 }
 

@@ -75,7 +75,7 @@ of_domain() {
 }
 # json EXPRESSION: evaluates a Perl expression with the last reply in $j.
 json() {
-	printf '%s' "$out" | perl -MJSON::PP -e '$j = decode_json(join "", <STDIN>); print eval $ARGV[0] // ""' "$1"
+	printf '%s' "$out" | perl -MJSON::XS -e '$j = decode_json(join "", <STDIN>); print eval $ARGV[0] // ""' "$1"
 }
 info() { # info STREAM [DOMAIN]
 	run as meshd request "\$JS.${2:-ployz}.API.STREAM.INFO.$1" ''
@@ -104,7 +104,7 @@ store_id_of() {
 # edit STREAM DOMAIN STATEMENT: applies a Perl statement to the stream's configuration $c, and updates the stream.
 edit() {
 	info "$1" "$2"
-	as "$(of_domain "$2")" stream "$(printf '%s' "$out" | perl -MJSON::PP -e '
+	as "$(of_domain "$2")" stream "$(printf '%s' "$out" | perl -MJSON::XS -e '
 		my $c = decode_json(join "", <STDIN>)->{config};
 		delete $c->{metadata}{$_} for grep { /^_nats/ } keys %{$c->{metadata}};
 		eval $ARGV[0];

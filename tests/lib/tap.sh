@@ -94,8 +94,9 @@ unlike() {
 run() {
 	"$@" >"$work/run.out" 2>"$work/run.err" </dev/null
 	code=$?
-	out=$(cat "$work/run.out")
-	err=$(cat "$work/run.err")
+	out='' err=''
+	[ ! -s "$work/run.out" ] || out=$(cat "$work/run.out")
+	[ ! -s "$work/run.err" ] || err=$(cat "$work/run.err")
 	ran="$*"
 }
 

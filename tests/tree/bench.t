@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 5 s
 # The table of docs/performance.md is the one that `make bench-all` prints for the recorded figures. make is faked, so
 # nothing is measured.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 6 s
 # debian/choose-nats-server gives a new machine the newest server, a joining machine the cluster's series, and leaves a
 # member's alone. The test runs a copy whose paths are in $work.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s
+# test: gate, 8 s
 # debian/fetch-nats-server takes every build of a supported series, and no other. A fake apt-get plays the archive.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 8 s
 # Every line for ployz.conf, fragment of a manifest and ployzctl command in the guides passes its parser.
 # tests/tree/examples.pl describes what counts as an example.
 . tests/lib/tap.sh

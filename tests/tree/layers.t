@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 15 s
+# test: gate, 32 s
 # Holds the object files against the layers of the tree, and checks the size of headers and folders. tests/tree/layers.pl
 # has the rules.
 . tests/lib/tap.sh

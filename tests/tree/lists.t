@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 1 s
+# test: gate, 2 s
 # The hand-kept lists of the long tests are complete. Whoever adds a verb, a request or a tool must also add its case there.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

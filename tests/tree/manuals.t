@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 27 s
+# test: gate, 51 s
 # Compares the manual pages with the programs, in both directions: options with their arguments and defaults, verbs,
 # keys of the configuration, exit codes, environment variables, failures and the wire. Every message that a page
 # explains must exist in the sources, and every command, link and file that a guide names must exist. mandoc has no

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 22 s
+# test: gate, 24 s
 # Every `ployzctl …` command in a message of the product has an existing verb, existing options, and the arguments that
 # the verb requires. A message that only mentions a verb writes it without `ployzctl`.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 3 s
 # debian/ployz.postinst restarts the store if an upgrade changes the permissions of the leaf links, and only then. The
 # test runs a copy whose paths are in $work, with stubs for the commands of systemd.
 . tests/lib/tap.sh

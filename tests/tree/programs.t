@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 5 s
 # Checks that only lib/base/program.c runs other programs, and that every other fork has a reason.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 13 s
 # Every test is in `make check-all` or `make check-soak`, and every selection and need that is named exists.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

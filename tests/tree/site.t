@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 6 s
 # The site of `make site` has every guide and manual page, and none of its links is broken.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 8 s
+# test: gate, 21 s
 # Checks that the units of all daemons have the same dependencies, credentials, watchdog and restrictions.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

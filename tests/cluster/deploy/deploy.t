@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 18 s
+# test: gate, 17 s
 # Tests a complete deploy on one machine with an operator's commands, and checks the gateway, the resolver, the engine
 # and the output of ployzctl.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 45 s
+# test: gate, 54 s
 # One deploy over three machines, each with its own container engine and a replica of the store. Only the first machine
 # has the image. Afterwards every machine must reach every instance, directly and through its gateway. Then a volume
 # is migrated, branched and saved with restic, and restored on a new cluster after the loss of all three machines.

@@ -1,7 +1,7 @@
 # Runs jobs side by side, as far as the processors have room for them.
 #
-# There is always room for one cluster on each processor. A test mostly waits, so more start while the processors are idle,
-# up to $PLACES on each processor. JOBS replaces these rules with a fixed number.
+# Each processor has $PLACES, which is room for one cluster or four other tests. A test often waits, so more start while the
+# processors are idle, up to $PLACES_MAX. JOBS replaces these rules with a fixed number.
 package Scheduler;
 use strict;
 use warnings;
@@ -11,9 +11,10 @@ use POSIX qw(setsid WNOHANG);
 use Time::HiRes qw(clock_gettime sleep CLOCK_MONOTONIC);
 
 my $PLACES = 4;
-my $CLUSTER_PLACES = 2;
+my $PLACES_MAX = 8;
+my $CLUSTER_PLACES = 4;
 my $IDLE_MIN = 0.15;
-my $IDLE_PERIOD_S = 4;
+my $IDLE_PERIOD_S = 2;
 my $POLL_S = 0.05;
 
 my $processors = 0 + `nproc`;
@@ -40,9 +41,8 @@ sub has_room {
 	return 0 if any { $_->{alone} } @jobs;
 	return @jobs <= $ENV{JOBS} if $ENV{JOBS};
 
-	my $places = sum0 map { $_->{is_cluster} ? $CLUSTER_PLACES : 1 } @jobs;
-	return 0 if $places > $PLACES * $processors;
-	return $were_idle || $places <= $CLUSTER_PLACES * $processors || !any { $_->{is_cluster} } @jobs;
+	my $places = sum0(map { $_->{is_cluster} ? $CLUSTER_PLACES : 1 } @jobs) / $processors;
+	return $places <= ($were_idle ? $PLACES_MAX : $PLACES);
 }
 
 # Each job has its own session, so that only the runner receives the terminal's ^C. Without `log`, the job shares the

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 11 s
+# test: gate, 13 s
 # Tests agentd with a real bus and store and the fake engine: admission of commands, presumed abort, and facts.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s; needs: c-tests
+# test: gate, 6 s; needs: c-tests
 # Tests the tables that are loaded at a boot, in the kernel: packets that come too early get no error, so that their
 # sender repeats them. Network namespaces stand in for a container, another machine's containers and the local network.
 . tests/lib/tap.sh

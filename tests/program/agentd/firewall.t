@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 32 s; needs: c-tests
+# test: gate, 45 s; needs: c-tests
 # Tests the packet filter's tables in the kernel. Each attempt of a container against the machine or another namespace
 # is made twice: without the tables, where it must succeed, and with them. Network namespaces stand in for containers.
 . tests/lib/tap.sh

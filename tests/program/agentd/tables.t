@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 13 s
+# test: gate, 19 s
 # Tests how agentd updates the packet filter's tables when instances, heads and bridge ports change, and when another
 # program removes the tables. It uses a real bus and the fake engine; network namespaces stand in for containers.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 53 s
+# test: gate, 52 s
 # dnsd with real servers, queried by kdig and dig. The test runs in its own network namespace, so that it can add the
 # addresses of containers.
 . tests/lib/netns.sh

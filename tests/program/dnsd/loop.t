@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 10 s
+# test: gate, 11 s
 # Tests that a query is not multiplied by resolvers that forward to each other, or by one that forwards to an alias of
 # itself. The test counts the packets in its own network namespace.
 . tests/lib/netns.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 8 s
 # One client of dnsd sends thousands of queries per second and opens hundreds of connections; another client must be
 # answered as before. The test runs in its own network namespace, so that it can add the addresses of containers.
 . tests/lib/netns.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 10 s
 # Tests the DNSSEC validators delv and unbound behind dnsd, with a locally signed root zone. The test runs in its own
 # network namespace.
 . tests/lib/netns.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 5 s
 # Tests attaching to a deploy of another machine through a leased that cannot follow the leases yet.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

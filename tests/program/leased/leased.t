@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 56 s
+# test: gate, 61 s
 # leased against real nats-servers and a real placerd: lease, epoch, fence, sweep, takeover, rollback, outcomes. The
 # other daemons are tests/tool/neighbours.
 . tests/lib/tap.sh

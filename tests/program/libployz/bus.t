@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 25 s
+# test: gate, 26 s
 # lib/bus, lib/store/stream and lib/store/projection against real nats-servers: a store and the local bus that is its leaf.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 7 s
+# test: gate, 27 s
 # Tests the hand-off from nats.c's threads to the loop (lib/bus and lib/bus/handoff) under load against a real nats-server.
 # `make check-thread` runs this with ThreadSanitizer.
 . tests/lib/tap.sh

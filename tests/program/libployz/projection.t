@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 84 s
+# test: gate, 77 s
 # lib/store/projection on a store that loses, regains and replaces its entries, and on three replicas, against real
 # nats-servers.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 34 s
+# test: gate, 36 s
 # Tests stolen bus passwords on real servers. Each user tries every subject, and the attacks that permissions do not
 # cover. Each kind of attempt is a result `refused: WHAT (PROTECTION)`.
 . tests/lib/tap.sh

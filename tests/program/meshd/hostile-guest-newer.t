@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 14 s
+# test: gate, 21 s
 # tests/program/meshd/hostile-guest.t with the newer of the two versions of nats-server.
 NATS_VERSION=newer
 export NATS_VERSION

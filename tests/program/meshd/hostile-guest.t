@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 13 s
+# test: gate, 21 s
 # An attacker with a token uses the raw leaf protocol, without a nats-server that enforces the permissions. The token's
 # keys stay valid for some minutes after the invite is used or expires. The last section shows what a member's key can
 # do in the same way.

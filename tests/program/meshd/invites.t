@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 29 s
+# test: gate, 57 s
 # Invites: one token admits one machine. Real nats-servers, meshd and WireGuard; the joining machines are simulated by
 # requests on the local bus (join.t has real ones).
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 24 s
+# test: gate, 25 s
 # A machine that has joined another one has no store, and signs in at the first machine's store with its own key. When
 # it is removed, it is cut off at once, and receives nothing when it returns.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 17 s
+# test: gate, 31 s
 # Tests meshd on a machine whose id another machine also uses, and with local mirrors that have stalled.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 31 s
+# test: gate, 42 s
 # Tests changes to machines and regions, with real nats-servers, meshd and the bus users. The second machine exists only
 # as a record.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 62 s
 # A cluster of two machines, each a network namespace, with a userspace WireGuard: the mesh comes up from its file
 # before there is a bus, then follows the log. A restart changes nothing; changes by other programs are reverted; an
 # unreachable machine is detected within 3 s, and is found again at a new address.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 58 s
+# test: gate, 59 s
 # Tests meshd with real nats-servers: --prepare, the bootstrap of the store, the records, the permissions of each user,
 # usage and compaction.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 7 s
 # open-store chooses the server from the files of the store. tests/release/stores.t runs it with real servers.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

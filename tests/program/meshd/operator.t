@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 16 s
+# test: gate, 28 s
 # Operators: every request is signed, and each daemon checks signature and scope. Real nats-servers, meshd, leased,
 # placerd and agentd with the users of the bus; an attacker who has the operators' password, and one who has the key of
 # an operator for one namespace. A refused attempt has the protection that refused it in brackets.

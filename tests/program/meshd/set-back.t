@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 43 s
+# test: gate, 87 s
 # A mirror of nats-server 2.10 that meets a replica which lags sets its last sequence back, and then states the time of
 # that event for its last entry. meshd must not take that for an entry which the store has lost.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 9 s
+# test: gate, 39 s
 # A standard NATS client with the operator's password, configured as ployz-wire(7) describes, can read but cannot write.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

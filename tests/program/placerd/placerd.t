@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 13 s
+# test: gate, 25 s
 # placerd against a real nats-server and store: its probe of this machine, and plans over two machines. agentd is
 # simulated: the test needs answers that an engine cannot be made to give.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 8 s
+# test: gate, 14 s
 # Tests that the two sides agree on the contents only if their bytes are equal, and what a pass reads and sends.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

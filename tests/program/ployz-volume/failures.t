@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 39 s
+# test: gate, 44 s
 # Interrupts passes in every way. Both jobs must fail, no rsync may stay, and the next pass must lose nothing.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 20 s
+# test: gate, 30 s
 # Tests each kind of job, what a pass sends, and what the digest covers.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 15 s
+# test: gate, 21 s
 # The requests, output and exit codes of the verbs for contexts, and of unusual operators and secrets.
 # The store is real, and ssh and the daemons are fakes.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 12 s
 # The installation on a new server waits for each lock of apt. apt has a private state, and a dpkg that does nothing.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 40 s
+# test: gate, 46 s
 # The requests, output and exit codes of the verbs for machines, the store, secrets and backups, and of status.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 7 s
+# test: gate, 25 s
 # Tests the candidates of `ployzctl complete` with a real store, and presses Tab in bash, zsh and fish.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

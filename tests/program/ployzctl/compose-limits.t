@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 4 s
 # A project that expands without bound is refused with the reason. tests/bench/compose measures the time and memory.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

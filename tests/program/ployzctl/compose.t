@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 7 s
 # Converts the projects in tests/cluster/compose/cases.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 6 s
 # With --confine, the reader of projects uses no file outside the directory, and no variable of the environment.
 # shellcheck disable=SC2016 # variables of Compose
 . tests/lib/tap.sh

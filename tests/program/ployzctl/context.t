@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 17 s
+# test: gate, 38 s
 # ployzctl on a workstation, with a real ssh, sshd, bus, store, meshd and leased.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

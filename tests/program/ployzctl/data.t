@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 76 s
+# test: gate, 75 s
 # The requests, output and exit codes of `migrate`, `branch`, `promote`, and the verbs for snapshots.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

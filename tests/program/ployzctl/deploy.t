@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 32 s
+# test: gate, 44 s
 # The requests, output and exit codes of plan, deploy, rollback, logs and the other verbs for namespaces.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

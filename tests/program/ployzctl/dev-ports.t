@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s
+# test: gate, 11 s
 # Starts several `ployzctl dev` at once, before the servers of the first are listening. None may take another's port,
 # bridge, network or subnet, and a refused start must leave nothing behind.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 14 s
+# test: gate, 16 s
 # `ployzctl dev` is not ready while a daemon has a problem, and its next steps name its log files.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 11 s
+# test: gate, 39 s
 # The programs, configuration, output and exit codes of `ployzctl dev` and of a lab of one machine, with fake daemons.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

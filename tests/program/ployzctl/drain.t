@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 18 s
+# test: gate, 29 s
 # The requests, output and exit codes of a drain and of `rebalance`. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

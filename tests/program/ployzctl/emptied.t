@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 6 s
 # What `doctor` reports about a store that a change of nats-server has emptied.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

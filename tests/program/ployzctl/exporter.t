@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 1 s
+# test: gate, 3 s
 # Tests which `Host` the server of `metrics --listen` answers. No cluster runs, so a served path is one that it does not have.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

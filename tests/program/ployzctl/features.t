@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 11 s
+# test: gate, 15 s
 # Commands and manifest keys that need a feature, in clusters with older machines. The store is real, and the daemons
 # are fakes. $NEXT is the ployzctl of tests/lib/next.
 . tests/lib/tap.sh

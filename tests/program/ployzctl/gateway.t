@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 55 s
+# test: gate, 53 s
 # The requests, output and exit codes of the verbs for certificates and pauses, and of a deploy with TLS.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 9 s
+# test: gate, 16 s
 # The requests, output and exit codes of `heal`. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

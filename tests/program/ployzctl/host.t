@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 12 s
+# test: gate, 40 s
 # The commands, output and exit codes of init, join, uninit, `machine add` and `upgrade run`, with fakes of systemctl,
 # ssh, the container engine and the daemons.
 . tests/lib/tap.sh

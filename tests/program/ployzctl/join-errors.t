@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 34 s
+# test: gate, 39 s
 # Tests refused joins. Each prints one sentence with the cause and the next step, exits with the matching code, and
 # leaves the machine unchanged.
 . tests/lib/tap.sh

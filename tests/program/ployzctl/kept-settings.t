@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 8 s
+# test: gate, 31 s
 # The arguments of builds and the variables of branches in later deploys, with the real daemons and the fake engine.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

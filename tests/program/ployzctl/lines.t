@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 1 s
+# test: gate, 5 s
 # A line end in a user's text is escaped in what the programs print, and `--check` refuses what a start would refuse.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

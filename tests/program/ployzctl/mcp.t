@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# test: gate, 2 s
+# test: gate, 5 s
 # `ployzctl mcp` without a cluster: the revisions of the protocol, bad input, and the limits of the skill.
 use strict;
 use warnings;

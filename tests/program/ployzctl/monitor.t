@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 22 s
+# test: gate, 27 s
 # The requests, output and exit codes of `top`, `metrics`, the verbs for images, and `store dismiss`.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

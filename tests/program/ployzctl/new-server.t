@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 9 s
+# test: gate, 22 s
 # `init` and `machine add` with a real sshd that behaves like that of a new cloud server, and tokens behind NAT.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s
+# test: gate, 10 s
 # The requests, output and exit codes of the verbs for off-site backups.
 # The store is real; the daemons and restic are fakes.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 16 s
+# test: gate, 25 s
 # The requests, output and exit codes of verbs that are interrupted, or whose daemon or store is down.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 15 s
+# test: gate, 28 s
 # ployzctl's verbs against two real nats-servers with the real streams; the daemons' answers are written by this test.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

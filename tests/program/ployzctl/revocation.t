@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 16 s
+# test: gate, 21 s
 # The requests, output and exit codes of the verbs that withdraw access. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

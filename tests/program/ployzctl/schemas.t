@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 1 s
+# test: gate, 2 s
 # The command line of `schema --json-schema`, and whether the installed copies of its output and the objects in
 # ployz-wire(7) are current. UPDATE=1 rewrites them. tests/cluster/agents/schemas.t checks what the schemas accept.
 . tests/lib/tap.sh

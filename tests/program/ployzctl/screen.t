@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 52 s
+# test: gate, 51 s
 # What deploys, failures and waits leave on a terminal, and dry runs. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 9 s
+# test: gate, 18 s
 # ployzctl's verbs for secrets, with the real bus, store, meshd and leased.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

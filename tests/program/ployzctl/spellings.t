@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s
+# test: gate, 19 s
 # Tests the other spellings of verbs and options, the counterparts of other programs' verbs, and the short help.
 # shellcheck disable=SC2086,SC2016 # the rows are lists of words; backquotes are text
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 7 s
 # The requests, output and exit codes of `volume standby` without --on. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

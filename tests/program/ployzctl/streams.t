@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 21 s
+# test: gate, 28 s
 # The requests, output and exit codes of the verbs that open a stream to agentd.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

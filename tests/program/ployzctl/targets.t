@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 24 s
+# test: gate, 66 s
 # Tries every verb that takes a target with every form, with the real daemons and the fake engine.
 # shellcheck disable=SC2086 # the rows of the tables are lists of words
 . tests/lib/tap.sh

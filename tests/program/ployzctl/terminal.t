@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 4 s
+# test: gate, 17 s
 # Tests that untrusted text cannot control the terminal through ployzctl: the output of containers, messages of an
 # engine or another machine, and names from the bus. The test simulates the daemons' answers.
 . tests/lib/tap.sh

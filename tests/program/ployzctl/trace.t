@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 11 s
+# test: gate, 14 s
 # The requests, output and exit codes of `route trace`.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

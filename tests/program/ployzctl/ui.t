@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 7 s
 # The server of `ployzctl ui` without a browser: its files, its refusals, and a stream of a real store.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 49 s
+# test: gate, 48 s
 # The requests, output and exit codes of the verbs for volumes. The store is real, and the daemons are fakes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

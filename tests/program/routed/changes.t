@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 47 s
+# test: gate, 65 s
 # Other namespaces add and remove routes, and each TCP port causes a reload of HAProxy. No request may fail, WebSockets
 # must stay open, and events must not be delayed. CHANGES=N (a multiple of 4) sets the number of changes (200).
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 21 s
+# test: gate, 50 s
 # A real HAProxy behind a load balancer: the health path, changed settings, trusted proxies, `sticky` and `compress`. The
 # instance of machine mN listens at 127.0.0.N.
 . tests/lib/fixture.sh

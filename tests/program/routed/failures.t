@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 15 s
+# test: gate, 24 s
 # The history of the counters and the failed requests, with a real HAProxy. HAPROXY=PROGRAM selects another version.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

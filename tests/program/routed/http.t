@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 12 s
 # A real HAProxy with routed's configuration: which requests reach which service, and in which form. The rows are in
 # tests/lib/http-rows.pl. HAPROXY=PROGRAM selects another version.
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 24 s
+# test: gate, 40 s
 # A gateway prefers the instances of its region, with a real HAProxy. The instance of machine mN listens at 127.0.0.N.
 . tests/lib/fixture.sh
 . tests/lib/tap.sh

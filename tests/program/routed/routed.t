@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 93 s
+# test: gate, 86 s
 # Tests that the gateway follows the store, with routed, real nats-servers and a real HAProxy.
 . tests/lib/fixture.sh
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 1 s
+# test: gate, 3 s
 # A real HAProxy with routed's configuration: neither one namespace nor one client address uses up the gateway.
 . tests/lib/fixture.sh
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 2 s
+# test: gate, 8 s
 # The access log and the counters of a real HAProxy.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 14 s
 # Alerts on one machine with the fake engine: the test message, the first check, and URLs that fail.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

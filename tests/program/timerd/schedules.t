@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 5 s
+# test: gate, 60 s
 # Schedules and jobs on one machine with the fake engine: a due run, `schedule run`, the lease, scopes, and pauses.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,7 +1,9 @@
 /* Runs random deploys against agentd while its process, engine and store fail at any point. In the
  * end, the instance that the head names must run, and all others must be gone.
  *
- *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
+ *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0
+ *
+ * test: gate, 76 s */
 #include "tests/lib/surroundings.h"
 #include "tests/lib/processor-time.h"
 

@@ -3,7 +3,8 @@
  * detect.
  *
  *   rollouts [RUNS [SEED]]     RUNS of each kind; SEED alone, with a trace, when RUNS is 0
- */
+ *
+ * test: gate, 78 s */
 #include <stdio.h>
 
 #include "tests/lib/rollouts/world.h"

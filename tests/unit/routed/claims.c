@@ -1,4 +1,6 @@
-/* Tests which namespace is served at a route, for heads and claims. */
+/* Tests which namespace is served at a route, for heads and claims.
+ *
+ * test: gate, 46 s */
 #include "routed/routed.h"
 #include "tests/tap.h"
 
