@@ -25,6 +25,7 @@ mv moved.c short.c folder/
 seq -f 'changed(%g);' 90 >large.c
 seq -f 'added(%g);' 10 >added.c
 commit changes
+git mv large.c folder/ && commit 'a move after a rewrite'
 { seq -f 'large(%g);' 4 && seq -f 'fresh(%g);' 10; } >uncommitted.c
 seq -f 'large(%g);' 2 2 20 >common-lines.c
 : >ignored.o
