@@ -1,4 +1,5 @@
-/* Shows the output of containers in place of the references to it; see lib/model/problem/quote.h. */
+/* Shows the output of containers in place of the references to it; see lib/model/problem/quote.h.
+ */
 #ifndef PLOYZ_PLOYZCTL_QUOTES_H
 #define PLOYZ_PLOYZCTL_QUOTES_H
 

@@ -35,6 +35,7 @@ END
 # `independent DIR/…`: nothing below one of these folders uses another of them.
 # `forbid DIR/ PATTERN`: nothing below the folder defines such a symbol.
 # `one-header DIR/`: the header of this folder also describes the folders below it.
+# shellcheck disable=SC2129 # each part of the table has its own comment
 cat >>"$work/table" <<'END'
 independent ployzctl/app/ ployzctl/data/ ployzctl/cluster/ ployzctl/report/ ployzctl/automation/ ployzctl/dev/
 forbid ployzctl/client/ verb_*

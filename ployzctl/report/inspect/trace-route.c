@@ -2,7 +2,8 @@
  *
  * lib/store/claims.c decides, as for routed, which routes are served and which host may fall back
  * to another. The order of the lookups exists only as HAProxy's rules (routed/rules.c, and
- * routed/render.c for TLS), so this file repeats it; tests/cluster/agents/trace.t compares the two. */
+ * routed/render.c for TLS), so this file repeats it; tests/cluster/agents/trace.t compares the two.
+ */
 #include "ployzctl/report/inspect/trace.h"
 
 #include <strings.h>

@@ -22,11 +22,11 @@
 	X(schedules, js) \
 	X(certificates, js)
 
-#define EMBED(name, extension)                                                             \
-	__asm__(".pushsection .rodata\n"                                                   \
+#define EMBED(name, extension)                                                                    \
+	__asm__(".pushsection .rodata\n"                                                          \
 		"asset_" #name ": .incbin \"ployzctl/report/ui/page/" #name "." #extension "\"\n" \
-		".byte 0\n"                                                                \
-		".popsection");                                                            \
+		".byte 0\n"                                                                       \
+		".popsection");                                                                   \
 	extern const char asset_##name[] __attribute__((visibility("hidden")));
 ASSETS(EMBED)
 

@@ -55,7 +55,7 @@ judge() {
 
 run_side() {
 	trap - EXIT
-	tests/contain $PROJECT_LIMIT_S tests/cluster/versus/side "$1" "$project" "$work/images" "$results"
+	tests/contain "$PROJECT_LIMIT_S" tests/cluster/versus/side "$1" "$project" "$work/images" "$results"
 	echo $? >"$results/$1/ended"
 }
 

@@ -1,8 +1,9 @@
 /* Fuzzes the Compose reader. Form feeds divide the input into compose.yaml, every env file, and
  * every other file; nothing is read from the disk.
  *
- * covers: ployzctl/client/compose/load.c ployzctl/client/compose/forms.c ployzctl/client/compose/dotenv.c
- * ployzctl/client/compose/variables.c ployzctl/client/compose/traefik.c ployzctl/client/compose/translate.c */
+ * covers: ployzctl/client/compose/load.c ployzctl/client/compose/forms.c
+ * ployzctl/client/compose/dotenv.c ployzctl/client/compose/variables.c
+ * ployzctl/client/compose/traefik.c ployzctl/client/compose/translate.c */
 #include "ployzctl/client/compose/compose.h"
 
 #include <fts.h>
