@@ -56,7 +56,7 @@ static void find_waiters(const struct rollout *r, struct run *run)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (candidate_is_new(c) && has_same_image(c, run->where) &&
+		if (c->service && candidate_is_new(c) && has_same_image(c, run->where) &&
 		    !map_get(&needed, c->service->name))
 			map_put(&run->waiters, c->service->name, run);
 	}
@@ -82,7 +82,8 @@ static void find_late(struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *c = r->candidates[i];
 
-		c->late = candidate_is_new(c) && (ordering_pauses(c) || shares_data(r, c));
+		c->late = c->service && candidate_is_new(c) &&
+			  (ordering_pauses(c) || shares_data(r, c));
 		if (c->late)
 			map_put(&late, c->service->name, c);
 	}
@@ -115,7 +116,7 @@ static void find_slow(struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *c = r->candidates[i];
 
-		c->slow = ordering_pauses(c) && !map_get(&needed, c->service->name) &&
+		c->slow = c->service && ordering_pauses(c) && !map_get(&needed, c->service->name) &&
 			  rollout_grace(r, c->service->name) > DEFAULT_GRACE_USEC &&
 			  (needed.count || !c->service->n_routes);
 	}

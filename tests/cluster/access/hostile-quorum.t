@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 200 s; alone: a store must stay readable while it syncs 500 appends a second
 # Attacks on the stores of m1, m2 and m3: by root on m4, which has no seat, by a local user, from the network of a container,
 # by an operator of one namespace, and with the key of a token.
 . tests/lib/tap.sh
