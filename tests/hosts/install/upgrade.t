@@ -105,8 +105,9 @@ done
 # --- IPv6
 
 is "$(status_from 10.9.0.1) $(status_from '[fd09::1]')" '200 000' 'the upgrade has opened nothing'
-within 60 ctl doctor
-run ctl doctor
+# The checks use the run that ends the wait. A second run could meet the second in which a daemon replaces the consumer that
+# it had on a restarted store, 12 s after the restart.
+within 60 eval 'run ctl doctor; [ "$code" -eq 0 ]'
 like "$code $out" 'note: host shop.example has an IPv6 address, but the gateway of machine m1 ' 'doctor offers IPv6'
 exits 0 '  without failing'
 on m1 systemd-run --quiet --unit=stranger --socket-property=ListenStream=80 --socket-property=BindIPv6Only=ipv6-only sleep 1000
