@@ -27,6 +27,18 @@ ctl() { # ctl MACHINE VERB…: runs the ployzctl that is installed on the machin
 	on "$ctl_machine" ployzctl "$@"
 }
 
+# released_ctl MACHINE VERB…: the same after a release has changed its operators. A release can report such a change just
+# before it restarts its bus, so the command is repeated while the bus refuses the connection.
+released_ctl() {
+	within 30 reaches_bus "$@"
+	echo "$out$err"
+	return "$code"
+}
+reaches_bus() {
+	run ctl "$@"
+	! echo "$err" | grep -q '^ployzctl: cannot connect to the bus .*Connection refused'
+}
+
 put() { # put MACHINE FILE: writes standard input to the file /root/FILE.
 	cat >"$(lab_root "$1")/root/$2"
 }

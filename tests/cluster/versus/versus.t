@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 800 s; needs: compose versus-images; uncontained: it contains each side itself
+# test: long, 800 s; needs: compose versus-images; uncontained: it contains each side itself; alone: it compares the times of two machines
 # Takes each project in this folder through the same steps under Compose and under Ployz, side by side, and compares what
 # a visitor gets. tests/cluster/versus/side has the steps. Ployz is worse in a step if
 #
