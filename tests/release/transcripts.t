@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# test: long, 300 s
+# test: long, 960 s
 # Replays the transcripts of a release against this tree's ployzctl, with the release's own tests and fakes. Exit codes,
 # JSON fields and the fields of requests must stay; text may change.
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 93 s; needs: clients
+# test: long, 254 s; needs: clients
 # Containers print a secret in every way in which they can fail. The operators of their namespace see it, and it is
 # nowhere else: not in the store, in a verb or on the page of another key, on the bus, or in an alert.
 # shellcheck disable=SC2016,SC2154 # the containers expand $PW; the libraries set the variables

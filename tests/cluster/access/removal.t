@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 270 s; needs: clients
 # Follows the three lists of steps in docs/security.md while the site gets requests, and holds each kind of
 # connection through a removal. The store has moved since the buses started, which nats-server 2.10 cannot reload.
 # shellcheck disable=SC2016,SC2154 # the containers expand the variables; the libraries set the others

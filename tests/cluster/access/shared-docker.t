@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 300 s; needs: clients
+# test: long, 656 s; needs: clients
 # Runs shared.sh on Docker.
 LAB_ENGINE=docker
 . tests/cluster/access/shared.sh

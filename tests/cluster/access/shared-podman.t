@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 300 s; needs: clients
+# test: long, 613 s; needs: clients
 # Runs shared.sh on Podman.
 LAB_ENGINE=podman
 . tests/cluster/access/shared.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 700 s; needs: compose feeds-image package
+# test: long, 1006 s; needs: compose feeds-image package
 # `make check-real`: runs examples/feeds on three machines with real container engines.
 #
 # The files in tests/cluster/feeds/steps are sourced in the order of their names, and use the functions of tests/cluster/feeds/feeds.sh.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose dist package
+# test: long, 283 s; needs: compose dist package
 # One server on which Compose runs a project with data on port 80, under requests: Ployz takes the project over after
 # attempts that fail, and gives it back.
 # shellcheck disable=SC2016 # the shells of the server expand the variables

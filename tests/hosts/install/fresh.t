@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 400 s; needs: clients https dist package
+# test: long, 436 s; needs: clients https dist package
 # From the client archive to HTTPS in three commands, on Debian 12, 13 and testing with one package file. The registry,
 # the CA and the CA's resolver run in the workstation's network. The first server is behind 1:1 NAT.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients dist package release-1379838e
+# test: long, 648 s; needs: clients dist package release-1379838e
 # The client archive upgrades three machines from the package of 1379838e, and then their nats-server, under requests. The
 # upgrade of the package keeps the nats-server, and opens nothing on IPv6. At the end the stores' machines are
 # downgraded as docs/upgrade.md describes, and upgraded again.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 500 s; needs: clients offsite s3 feeds-image blog-image package
+# test: long, 1030 s; needs: clients offsite s3 feeds-image blog-image package
 # Recovers from the loss of every machine. examples/feeds and examples/blog take writes on three booted machines, and the
 # schedule backs them up: over SFTP with Debian's restic, then over S3 with a newer one. The machines are destroyed with
 # their disks, and each backup is restored on two new ones.
