@@ -61,8 +61,9 @@ sub print_result {
 	my ($job, $with_comments) = @_;
 	my ($result, @lines) = $job->{skipped} ? 'skipped' : 'passed';
 
-	@lines = grep { !/^(ok |1\.\.)/ } @{ $job->{output} } if $with_comments;
 	($result, @lines) = ('FAILED', evidence $job) if $job->{fault};
+	# An uncontained test prints its findings before its only check.
+	@lines = grep { !/^(ok |1\.\.)/ } @{ $job->{output} } if $with_comments || $job->{fault} && $job->{uncontained};
 	@lines = @{ $job->{output} } if $ENV{SHOW};
 	push @lines, tail $LAST_LINES, Job::lines_of "$job->{log}.err" if $job->{fault} && -e "$job->{log}.err";
 	push @lines, "$job->{fault}; the output is in $job->{log}" if $job->{fault};
