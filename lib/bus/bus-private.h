@@ -96,6 +96,14 @@ void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata
 void bus_request_idempotent(struct bus_request *request);
 void bus_services_free(struct bus *bus);
 
+/* --- bus-deadline.c */
+
+#define HEADER_DEADLINE "Ployz-Deadline" /* the milliseconds that the sender will wait */
+
+/* Adds HEADER_DEADLINE and returns its value, which the caller frees after sending it. Returns NULL
+ * if `deadline` is NULL. */
+char *bus_deadline_add_header(const struct deadline *deadline, struct bus_headers *headers);
+
 /* --- bus-handshake.c */
 
 /* Like natsConnection_Connect(), but ends at the time-out even if the server stalls. */
@@ -123,8 +131,7 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 
 /* --- bus-wait.c; except in bus_wait_extend(), `wait` may be NULL */
 
-#define HEADER_DEADLINE "Ployz-Deadline" /* the milliseconds that the sender will wait */
-#define HEADER_WAITING "Ployz-Waiting"	 /* the reply is no answer, but names what delays it */
+#define HEADER_WAITING "Ployz-Waiting" /* the reply is no answer, but names what delays it */
 
 struct bus_wait;
 /* Returns NULL for a request without a deadline. */
@@ -132,8 +139,8 @@ struct bus_wait *bus_wait_new(struct bus *bus, enum subject_id subject, const ch
 			      const struct deadline *deadline);
 void bus_wait_free(struct bus_wait *wait);
 bool bus_wait_repeats(const struct bus_wait *wait);
-/* Returns the value of the header, which the caller frees after sending it. */
-char *bus_wait_add_header(const struct bus_wait *wait, struct bus_headers *headers);
+/* The result is borrowed, and NULL if `wait` is. */
+const struct deadline *bus_wait_deadline(const struct bus_wait *wait);
 /* Returns whether the answer is still to come. */
 bool bus_wait_take_reply(struct bus_wait *wait, const struct bus_message *reply);
 /* Call it when the request's timer has expired. Returns whether it has armed that timer again. */
@@ -173,10 +180,11 @@ void doubt_set(struct failure *failure, enum subject_id subject, const char *hin
 
 /* A request that may have to be signed again. */
 struct signed_message;
-/* Returns NULL if requests with this subject are not signed. Copies `data`, and borrows `wait`. */
+/* Returns NULL if requests with this subject are not signed. Copies `data`, and borrows `deadline`,
+ * which may be NULL. */
 struct signed_message *signed_message_new(const struct bus *bus, const char *subject,
 					  const char *reply, const void *data, size_t size,
-					  const struct bus_wait *wait);
+					  const struct deadline *deadline);
 /* Signs and publishes the message; returns the same errors as bus_publish(). */
 int signed_message_send(struct bus *bus, struct signed_message *message);
 /* Resends the request and returns true if the answer was only a new challenge. `message` may be

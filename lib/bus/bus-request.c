@@ -93,7 +93,7 @@ static int publish(const struct bus_request *request, const struct bus_headers *
 	if (request->signed_)
 		return signed_message_send(bus, request->signed_);
 	reply = xasprintf("%s.%s", bus->inbox, request->token);
-	deadline = bus_wait_add_header(request->wait, &own);
+	deadline = bus_deadline_add_header(bus_wait_deadline(request->wait), &own);
 	return bus_publish(bus, request->subject, reply, deadline ? &own : given, data, size);
 }
 
@@ -296,8 +296,8 @@ static void request_send(struct bus_request *request, const struct bus_headers *
 		request->size = size;
 	}
 	if (!headers)
-		request->signed_ =
-			signed_message_new(bus, request->subject, reply, data, size, request->wait);
+		request->signed_ = signed_message_new(bus, request->subject, reply, data, size,
+						      bus_wait_deadline(request->wait));
 	r = publish(request, headers, data, size);
 	/* A failure to send is reported in the next loop iteration, never before the caller has its
 	 * handle. */

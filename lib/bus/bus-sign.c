@@ -17,7 +17,7 @@ struct signer {
 struct signed_message {
 	char *subject, *reply, *data;
 	size_t size;
-	const struct bus_wait *wait;
+	const struct deadline *deadline;
 	bool repeated;
 };
 
@@ -62,7 +62,7 @@ static char *daemon_of(const char *subject)
 
 struct signed_message *signed_message_new(const struct bus *bus, const char *subject,
 					  const char *reply, const void *data, size_t size,
-					  const struct bus_wait *wait)
+					  const struct deadline *deadline)
 {
 	_cleanup_free_ char *daemon = bus->signer ? daemon_of(subject) : NULL;
 	struct signed_message *message;
@@ -75,7 +75,7 @@ struct signed_message *signed_message_new(const struct bus *bus, const char *sub
 	message->data = xmalloc(size + 1);
 	memcpy(message->data, data, size);
 	message->size = size;
-	message->wait = wait;
+	message->deadline = deadline;
 	return message;
 }
 
@@ -98,7 +98,8 @@ int signed_message_send(struct bus *bus, struct signed_message *message)
 		.values = { request.operator_, request.challenge, NULL, request.schedule },
 		.count = request.schedule ? 4 : 3,
 	};
-	_cleanup_free_ _unused_ char *deadline = bus_wait_add_header(message->wait, &headers);
+	_cleanup_free_ _unused_ char *deadline =
+		bus_deadline_add_header(message->deadline, &headers);
 
 	text = signature_text(&request);
 	headers.values[2] = signature = signature_make(signer->key, text);

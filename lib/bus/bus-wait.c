@@ -49,18 +49,9 @@ bool bus_wait_repeats(const struct bus_wait *wait)
 	return wait && wait->deadline.idempotent;
 }
 
-char *bus_wait_add_header(const struct bus_wait *wait, struct bus_headers *headers)
+const struct deadline *bus_wait_deadline(const struct bus_wait *wait)
 {
-	char *text = NULL;
-
-	if (!wait)
-		return NULL;
-	text = xasprintf(
-		"%llu",
-		(unsigned long long)deadline_left_usec(&wait->deadline, 0, boot_now_usec()) / 1000);
-	headers->keys[headers->count] = HEADER_DEADLINE;
-	headers->values[headers->count++] = text;
-	return text;
+	return wait ? &wait->deadline : NULL;
 }
 
 static void report(struct bus_wait *wait, const char *what)

@@ -1,4 +1,4 @@
-/* Hand-off: the queue from nats.c's threads to the loop. Only lib/bus/bus.c includes it. */
+/* Hand-off: the queue from nats.c's threads to the loop. It is private to lib/bus/. */
 #ifndef PLOYZ_HANDOFF_H
 #define PLOYZ_HANDOFF_H
 

@@ -133,3 +133,60 @@ void build_clear(struct build *build)
 	map_clear(&build->keys, NULL);
 	free(steal(build->seen));
 }
+
+/* --- where the chosen image is available */
+
+const struct image_seen *seen_on(const struct placing *placing, const struct host *host)
+{
+	return build_on(placing, &placing->build, host);
+}
+
+/* An older agentd does not report the image's architecture; that of its machine is assumed. */
+static bool runs_on(const struct placing *placing, const struct host *from, const struct host *to)
+{
+	const struct image_seen *seen = seen_on(placing, from);
+
+	return seen && to->view->probe &&
+	       arch_runs(to->view->probe->arch, seen->arch ? seen->arch : from->view->probe->arch);
+}
+
+const char *host_digest(const struct host *host, const struct placing *placing)
+{
+	return runs_on(placing, host, host) ? placing->digest : NULL;
+}
+
+const struct host *image_source(const struct placing *placing, const struct host *host)
+{
+	if (placing->source && runs_on(placing, placing->source, host))
+		return placing->source;
+	for (size_t i = 0; i < placing->planning->n_hosts; i++)
+		if (runs_on(placing, &placing->planning->hosts[i], host))
+			return &placing->planning->hosts[i];
+	return NULL;
+}
+
+bool image_may_pull(const struct placing *placing, const struct host *host)
+{
+	const char *arch = arch_name(host->view->probe->arch);
+
+	for (size_t i = 0; arch && i < placing->planning->n_hosts; i++) {
+		const struct image_seen *seen = seen_on(placing, &placing->planning->hosts[i]);
+
+		if (seen && seen->reference && seen->platforms &&
+		    streq(seen->reference, placing->reference))
+			return strv_contains(seen->platforms, arch);
+	}
+	return placing->reference;
+}
+
+const char *image_source_name(const struct placing *placing)
+{
+	return seen_on(placing, placing->source)->image;
+}
+
+bool image_is_lost(const struct placing *placing, const struct host *host)
+{
+	return placing->pinned && !placing->source && !placing->reference &&
+	       placing->planning->input->relocation &&
+	       strv_contains(host->view->probe->features, feature_name(FEATURE_RECOVERY));
+}

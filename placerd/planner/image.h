@@ -21,6 +21,20 @@ const struct image_seen *build_on(const struct placing *placing, const struct bu
 				  const struct host *host);
 /* Returns what the service's image name means on the machine (borrowed), or NULL. */
 const struct image_seen *build_named(const struct placing *placing, const struct host *host);
+/* Like build_on(), for the image that image_find() has chosen. */
+const struct image_seen *seen_on(const struct placing *placing, const struct host *host);
+/* Returns the id of the service's image (borrowed) if the machine has that image and can run it,
+ * otherwise NULL. */
+const char *host_digest(const struct host *host, const struct placing *placing);
+/* Returns a machine whose copy of the image runs on `host`, or NULL. */
+const struct host *image_source(const struct placing *placing, const struct host *host);
+/* Whether a registry may have the image for the machine's architecture. */
+bool image_may_pull(const struct placing *placing, const struct host *host);
+/* Returns a name (borrowed) of the image on `placing->source`; that may be its id. */
+const char *image_source_name(const struct placing *placing);
+/* Whether a relocation to `host` can get the committed image from no machine and no registry. A
+ * machine of a version without spares tries the image's name instead. */
+bool image_is_lost(const struct placing *placing, const struct host *host);
 
 /* --- newest.c */
 
@@ -38,20 +52,8 @@ void image_find(struct placing *placing);
 bool image_is_pulled(const struct placing *placing);
 /* Adds the image to the plan. Call it after placing all slots of the service. */
 void image_plan(const struct placing *placing);
-/* Returns the id of the service's image (borrowed) if the machine has that image and can run it,
- * otherwise NULL. */
-const char *host_digest(const struct host *host, const struct placing *placing);
-/* Returns a machine whose copy of the image runs on `host`, or NULL. */
-const struct host *image_source(const struct placing *placing, const struct host *host);
-/* Whether a registry may have the image for the machine's architecture. */
-bool image_may_pull(const struct placing *placing, const struct host *host);
-/* Returns a name (borrowed) of the image on `placing->source`; that may be its id. */
-const char *image_source_name(const struct placing *placing);
 /* Returns the row that names `machine` as the image's source. The caller owns its fields. */
 struct plan_image image_row(const struct placing *placing, const char *machine);
-/* Whether a relocation to `host` can get the committed image from no machine and no registry. A
- * machine of a version without spares tries the image's name instead. */
-bool image_is_lost(const struct placing *placing, const struct host *host);
 /* Adds the participating machines to the plan. Call this after placing all slots. */
 void participants_plan(struct planning *planning);
 

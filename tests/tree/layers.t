@@ -65,15 +65,12 @@ END
 #   batch merges the notes in its answers into the tracker, so that no caller can forget to do so.
 # - agentd's `instance/control*.c`, `inheritance.c` and `writers.c`. They are one state machine: a transition sends a
 #   request to the engine, and the answer raises the next event.
-# - `lib/bus/bus*.c`. They implement one object: the connection passes each reply to its request, and a request that
-#   waits sends others.
-# - placerd's `planner/filter.c`, `image.c` and `newest.c`. A machine is eligible only if it can get the image, and a
-#   build is chosen only if it runs on an eligible machine.
+# - `lib/bus/bus-ask.c`, `bus-request.c` and `bus-wait.c`. An overdue request asks meshd whether its machine is
+#   reachable, and that question is a request too. It has no deadline, so the recursion ends there.
 cat >>"$work/table" <<'END'
 cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
-cycle lib/bus/ bus.c bus-ask.c bus-request.c bus-seal.c bus-serve.c bus-sign.c bus-wait.c
+cycle lib/bus/ bus-ask.c bus-request.c bus-wait.c
 cycle meshd/tracker/ batch.c tracker.c
-cycle placerd/planner/ filter.c image.c newest.c
 END
 
 layers=$PWD/tests/tree/layers.pl

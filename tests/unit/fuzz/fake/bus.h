@@ -1,4 +1,4 @@
-/* Replaces lib/bus/bus.c: requests and subscriptions wait here until the target or test answers,
+/* Replaces the connection: requests and subscriptions wait here until the target or test answers,
  * delivers, lets a request time out or cuts the connection. It follows the contract of
  * lib/bus/bus.h. Include it once in a target or test, after fake/loop.h. */
 #ifndef PLOYZ_TESTS_FUZZ_FAKE_BUS_H
