@@ -143,13 +143,21 @@ static char **daemon_argv(const struct dev *dev, const char *daemon)
  * creating, because no other process tracks them. */
 #define AGENTD_STOP_USEC 20000000ull
 
+/* Whether containers may already be waiting for this daemon, because the host's engine has
+ * restarted them. As on an installed machine, the daemon then does not wait for meshd. */
+static bool is_awaited(const struct dev *dev, const char *name)
+{
+	return !dev->engine_own && dev_has_cluster(dev->dir) &&
+	       (streq(name, "agentd") || streq(name, "dnsd"));
+}
+
 static void add_daemon(struct dev *dev, const char *name, const char *also)
 {
 	const struct supervise_child child = {
 		.name = name,
 		.argv = daemon_argv(dev, name),
 		.ready = SUPERVISE_NOTIFY,
-		.after = { "meshd", "bus", "volume", also },
+		.after = { is_awaited(dev, name) ? "prepare" : "meshd", "bus", "volume", also },
 		.stop_usec = streq(name, "agentd") ? AGENTD_STOP_USEC : 0,
 	};
 
