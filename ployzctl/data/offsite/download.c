@@ -116,6 +116,7 @@ static struct submitted import_remotely(const struct repository *repository,
 	timer_arm(feeder.timer, KEEPALIVE_USEC);
 	request->deploy = id;
 	submitted = submit_request(ctl, SUBJECT_VOLUME_IMPORT, request, waiting);
+	request->deploy = NULL;
 	timer_disarm(feeder.timer);
 	if (submitted.succeeded || waiting->repeat || ctl->signalled)
 		return submitted;
