@@ -55,6 +55,7 @@ OBJECT(status, HAS("problems", LIST, OF(problem_schema)), HAS("intent", STRUCT, 
        HAS("whole", BOOL, .note = "there are no problems"));
 OBJECT(problem, HAS_ALL(problem_schema), MAY_HAVE("note", BOOL, .note = "it is not a problem"));
 OBJECT(instance, HAS_ALL(instance_schema), HAS("state", STRING), HAS("committed", BOOL),
+       MAY_HAVE("revision_unknown", BOOL, .note = "the instance may be committed all the same"),
        HAS("machine", NAME));
 OBJECT(usage, HAS("kind", STRING, .note = "instance or machine"), HAS("machine", NAME),
        MAY_HAVE("instance", STRING), MAY_HAVE("namespace", NAME), MAY_HAVE("service", NAME),

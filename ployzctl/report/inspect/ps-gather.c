@@ -151,6 +151,8 @@ json_t *ps_json(const struct ps_listing *listing, const struct instance_row *row
 	else if (instance->finished)
 		json_object_set_new(json, "state", json_string(instance_label(instance)));
 	json_object_set_new(json, "committed", json_boolean(ps_is_committed(listing, instance)));
+	if (strv_contains(listing->snapshot->undecodable, instance->ns))
+		json_object_set_new(json, "revision_unknown", json_true());
 	json_object_set_new(json, "machine", json_string(row->machine));
 	return json;
 }
