@@ -71,7 +71,7 @@ part
 for member in m1 m2 m3; do
 	within 60 doctor_says "$member" 'machine m[23] can reach only 2 of 3 other machines: its link to machine m[23] is down'
 	tap_result $? "doctor on $member names the link" || diag "$out"
-	unlike "$out" 'a firewall|machine rm|--from-standby' 'and neither a firewall nor a removal'
+	unlike "$out" 'a firewall|machine rm|ployzctl failover|--from-standby' 'and neither a firewall nor a removal'
 	run on "$member" plan -f "$work/shop.yaml"
 	like "$code $out$err" '^0 .*' 'an unchanged manifest has no changes' || diag "$out$err"
 done
@@ -101,7 +101,7 @@ tap_result $? 'doctor names the silent witness' || diag "$out"
 run on m1 heal --unreachable-for 0s
 exits 1 'heal waits for it'
 signal_daemon m4 meshd CONT
-within 60 doctor_says m1 'machine m3 does not answer: .*`ployzctl heal --unreachable-for 0s`'
+within 60 doctor_says m1 'machine m3 does not answer: .*`ployzctl failover m3`'
 tap_result $? 'with its report, the machine is lost' || diag "$out"
 run on m1 heal --unreachable-for 0s
 like "$code $out" 'heal: 1 slot moved' 'and heal replaces the replica'

@@ -69,9 +69,16 @@ succeeds migrate blog/db --to m3 --yes
 fault kill m3 >"$work/fault.out"
 within 90 offers 'migrate shop/db --from-standby' volume ls shop || wrong "volume ls: $(cat "$work/out")"
 offers 'migrate shop/db --from-standby' plan -f "$work/shop.yaml" || wrong "plan: $(cat "$work/out")"
-offers 'migrate shop/db --from-standby' machine rm m3 --force --yes || wrong "machine rm: $(cat "$work/out")"
+offers 'failover m3' machine rm m3 --force --yes || wrong "machine rm: $(cat "$work/out")"
+said 'shop/data returns on machine m1 from its standby'
 members='m1 m2'
-for verb in doctor 'volume ls shop' 'volume show shop/data' 'ps shop' 'ns show shop' "plan -f $work/shop.yaml" \
+for verb in doctor 'ps shop' 'ns show shop'; do
+	# shellcheck disable=SC2086 # a list of words
+	offers 'failover m3' $verb || wrong "$verb does not offer the standby: $(cat "$work/out")"
+done
+# The volume of blog has the same step.
+ctl --json doctor | grep 'volume shop/data[^"]* lost' | grep -q '`ployzctl failover m3`' || wrong 'doctor has no failover for shop'
+for verb in 'volume ls shop' 'volume show shop/data' "plan -f $work/shop.yaml" \
 	'restart shop/db' 'migrate shop/db --to m2 --yes' 'volume rm shop/data --on m3'; do
 	# shellcheck disable=SC2086 # a list of words
 	offers 'migrate shop/db --from-standby' $verb || wrong "$verb does not offer the standby: $(cat "$work/out")"

@@ -32,7 +32,7 @@ leaves_partial shop
 is_refused 1 'no standby' migrate shop/db --from-standby --yes
 ctl heal --unreachable-for 0s --yes >"$work/out" 2>&1
 [ -z "$(live shop)" ] || wrong "the service runs on $(live shop)"
-! ctl doctor 2>&1 | grep -e --from-standby -e 'volume adopt' || wrong 'doctor offers the partial copy'
+! ctl doctor 2>&1 | grep -e 'ployzctl failover m2' -e --from-standby -e 'volume adopt' || wrong 'doctor offers the partial copy'
 returns m2
 within 90 answers shop.test /health ready
 continues shop volume standby shop --on m3 --wait 1m

@@ -29,7 +29,7 @@ touch "$(data_dir "$(live shop)")/empty"
 echo old >"$(data_dir "$(live shop)")/a-removed"
 is_interrupted shop volume standby shop --on m3 --rate 6M
 within 30 ctl doctor || wrong "$(ctl doctor 2>&1)"
-! ctl risk m2 2>&1 | grep -e --from-standby -e 'volume adopt' || wrong 'risk offers the partial copy'
+! ctl risk m2 2>&1 | grep -e 'shop/data returns' -e --from-standby -e 'volume adopt' || wrong 'risk offers the partial copy'
 is_refused 6 'incomplete' volume adopt other/data --on m3 --from "${partial#*/}"
 case_result 'a partial standby is listed, is no problem, and is neither offered nor adopted' "$work/out"
 

@@ -12,7 +12,7 @@ apart "$0"
 
 doctor_offers() {
 	ctl doctor >"$work/out" 2>&1
-	grep -q -e --from-standby "$work/out"
+	grep -q '`ployzctl failover m2`' "$work/out"
 }
 
 is_kept() {
@@ -55,8 +55,8 @@ power_cut m3
 within 30 fault start m3
 within 90 doctor_offers || wrong 'doctor does not offer the standby'
 # shellcheck disable=SC2046 # the words of the printed command
-set -- $(grep -o 'migrate [a-z/]* --from-standby' "$work/out" | head -n 1)
-is_refused 2 'returns to its data of 20.* old' "$@"
+set -- $(grep -o 'failover m[0-9]' "$work/out" | head -n 1)
+is_refused 2 'shop/data returns on machine m3 from its standby, which is [0-9].* old' "$@"
 ctl "$@" --yes >"$work/out" 2>&1 </dev/null
 code=$?
 [ "$code" -eq 0 ] || [ "$code" -eq 7 ] || wrong "$* ends with $code"
