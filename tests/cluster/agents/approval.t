@@ -43,7 +43,7 @@ manifest more 2 two
 digest=$(digest_of -f "$work/one.yaml")
 like "$digest" '^[0-9a-f]{48}$' 'a plan has a digest'
 is "$(digest_of -f "$work/one.yaml")" "$digest" 'the same plan has the same digest'
-like "$(ctl --json plan -f "$work/one.yaml")" "\"digest\":\"$digest\"}" 'the JSON has it too'
+is "$(ctl --json plan -f "$work/one.yaml" | jq -r .digest)" "$digest" 'the JSON has it too'
 refused 'another manifest is refused' "$digest" -f "$work/two.yaml"
 refused 'another namespace is refused' "$digest" -f "$work/one.yaml" --namespace other
 ok 'the approved plan runs' ctl deploy -f "$work/one.yaml" --approved "$digest"

@@ -90,7 +90,7 @@ fault kill "$holder" >/dev/null
 names_failover() {
 	run on "$spare" describe
 	[ "$code" -eq 1 ] && echo "$out" | grep -q '^observed: 2/3 ' && ! echo "$out" | grep -q 'the store is unreachable' &&
-		echo "$out" | grep -q 'next: .*`ployzctl migrate feeds/db --from-standby'
+		echo "$out" | grep -q "next: .*\`ployzctl failover $holder\`"
 }
 within 90 names_failover
 tap_result $? "a dead machine's next step is the failover" || diag "$out$err"

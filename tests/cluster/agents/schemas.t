@@ -261,8 +261,8 @@ def replay():
 
 
 def closed(schema):
-    """Returns a copy that allows no further fields, except those of the first format."""
-    older = '|'.join(set(re.findall(r'"(\w+)"', Path('ployzctl/core/older.c').read_text())) | {'machines'})
+    """Returns a copy that allows no further fields, except those of the first format, and the transcripts' later key."""
+    older = '|'.join(set(re.findall(r'"(\w+)"', Path('ployzctl/core/older.c').read_text())) | {'machines', 'teleport'})
     schema = copy.deepcopy(schema)
     for definition in schema['definitions'].values():
         if 'properties' in definition:

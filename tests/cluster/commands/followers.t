@@ -79,7 +79,7 @@ echo '# a failover'
 on m1 volume standby site --on m1 --wait 2m >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 web=$(on_m1 web)
 fault kill m2 >"$work/out"
-within 90 sh -c "ployzctl --dir '$lab/m1' doctor 2>&1 | grep -q from-standby"
+within 90 sh -c "ployzctl --dir '$lab/m1' doctor 2>&1 | grep -q 'ployzctl failover m2'" || bail 'doctor offers no failover'
 run on m1 migrate site/db --from-standby --yes
 is "$code $(echo "$err" | grep -c 'restart after it has failed')" '7 0' 'only the clean-up is left' || diag "$out$err"
 ok 'the remaining replica is restarted' is_replaced web "$web"

@@ -351,7 +351,7 @@ async function checkBroken(victim) {
 		await page.locator('.problems .what').count(), (await json('status'))[0].problems.filter(({ cause }) => !cause).length]);
 	for (const hash of ['#/', ...DETAILS.slice(0, 2), '#/data']) await inspect(page, 'broken', hash);
 	like(await text('.alerts'), new RegExp(`Machine ${victim} does not answer`), 'every view says so');
-	await says('the data has the command that continues with the standby', 'main .problems .command', /migrate shop\/db --from-standby/);
+	await says('the data has the command that continues with the standby', 'main .problems .command', new RegExp(`failover ${victim}`));
 	await show(page, '#/deploys/shop');
 	await says('a failed deploy has its reason and the next step', '.padded .notice', /exit.*3.*ployzctl .*logs --deploy/);
 	await says('and its effects', '.effects', /pre_deploy of service web .* succeeded/);

@@ -5,4 +5,5 @@
 . tests/cluster/ui/lab.sh
 
 engine_image shop:1 || bail 'the engine takes no image'
+need_priority
 drive checks.mjs
