@@ -26,11 +26,11 @@ deploy_shop() { # deploy_shop [MORE OF DB]
 doctor_says() { # doctor_says REGEX
 	on m1 doctor 2>&1 | grep -Eq "$1"
 }
-follow() { # follow PROBLEM VERB [OPTION]: runs the command with this verb that `status` prints for the problem.
+follow() { # follow PROBLEM VERB [OPTION [CODE]]: runs the command with this verb that `status` prints for the problem.
 	words=$(on m1 status 2>&1 | grep -e "$1" | grep -o "\`ployzctl $2 [^\`]*" | head -n 1 | cut -d ' ' -f 2-)
 	# shellcheck disable=SC2086 # the words of a command
 	run on m1 ${words:-no-step-was-printed} ${3-} </dev/null
-	exits 0 "the step \`$2\` for '$1' works" || diag "$err"
+	exits "${4-0}" "the step \`$2\` for '$1' works" || diag "$err"
 }
 
 deploy_shop ', placement: {machines: [m2]}'
@@ -48,7 +48,8 @@ ok 'doctor names the volumes before it advises a removal' \
 like "$(on m1 status -v 2>&1)" '^  shop .* db  *0/1 ' 'status does not count the database as ready'
 like "$(on m1 ps shop 2>&1)" '^shop  *db  *0  *m2  *unknown ' 'nor does ps'
 like "$(on m1 ns show shop 2>&1)" '^db  *0  *m2  *unknown ' 'nor does ns show'
-follow 'machine m2 does not answer' heal
+follow 'machine m2 does not answer' failover --yes 6
+like "$err" 'left out service shop/db' 'it leaves out the database, whose volume has no copy'
 like "$(on m1 ns ls 2>&1)" '^shop .* 2/3 ' 'the lost replica of web is replaced'
 
 # --- it does not return

@@ -216,7 +216,7 @@ clocks() {
 	[ -n "$library" ] || bail 'libfaketime is not installed: tests/setup/packages check'
 	${CC:-cc} -D_GNU_SOURCE -shared -fPIC -O2 -o "$work/before-faketime.so" tests/lib/before-faketime.c || bail 'cc builds nothing'
 	mkdir "$work/bin"
-	cp "$BUILD/bin/ployzctl" "$BUILD/bin/ployz-volume" "$work/bin/"
+	cp "$BUILD/bin/ployzctl" "$BUILD/bin/ployz-volume" "$BUILD/bin/open-store" "$work/bin/"
 	for program in "$BUILD/bin/meshd" "$BUILD/bin/leased" "$BUILD/bin/placerd" "$BUILD/bin/routed" "$BUILD/bin/dnsd" \
 		"$BUILD/bin/agentd" "$BUILD/bin/certd" "$BUILD/bin/timerd" "$(command -v date)"; do
 		cat >"$work/bin/${program##*/}" <<-END
