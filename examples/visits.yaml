@@ -10,7 +10,7 @@ services:
         text: |
           #!/bin/sh
           printf 'Content-Type: text/plain\r\n\r\n'
-          echo "a visit to container $(hostname)" >>/data/visits
+          echo "a visit to the container at $(hostname -i)" >>/data/visits
           cat /data/visits
     ports:
       http: {port: 8080}

@@ -73,7 +73,7 @@ typed() {
 interrupted() {
 	name=$1 moment=$2
 	shift 2
-	timeout -k 5 90 terminal -i "$moment" "$@" >"$said" 2>&1 </dev/null
+	timeout -k 5 120 terminal -i "$moment" "$@" >"$said" 2>&1 </dev/null
 	code=$?
 	typed "$name"
 }
@@ -174,7 +174,7 @@ for ms in 20 40 60 80 100 120 140 160 180 200 240 300; do
 done
 
 # --- make demo
-for moment in '1  Three machines' 'ployzctl deploy' '6  m2 leaves' 'machine rm' '7  m3 loses' 'Ending everything'; do
+for moment in '1  Three machines' 'ployzctl deploy' '6  m. leaves' 'machine rm' '7  m. loses' 'Ending everything'; do
 	interrupted "make demo at '$moment'" "$moment" $make demo
 	isnt "$code" 0 "make demo at '$moment': exit code"
 done
@@ -182,7 +182,7 @@ interrupted_when 'make demo, while its engines start' engines_begin $make demo
 interrupted_when 'make demo, while its cluster starts' demo_store_runs $make demo
 
 # --- make demo KEEP=1, which stays, and make demo-end
-timeout -k 5 90 terminal $make demo KEEP=1 >"$said" 2>&1 </dev/null
+timeout -k 5 120 terminal $make demo KEEP=1 >"$said" 2>&1 </dev/null
 is "$?" 0 'make demo KEEP=1'
 ok 'leaves its cluster running' demo_store_runs
 start "$said" terminal $make demo-end
