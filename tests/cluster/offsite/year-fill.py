@@ -50,14 +50,16 @@ def snapshot(path, tags):
     return name[:8]
 
 
-def backup(day):
-    tags = [tag for tag in catalogue['tags'] if not tag.startswith(('number:', 'backup:'))] + [f'backup:day{day}']
+def backup(day, previous):
+    tags = [tag for tag in catalogue['tags'] if not tag.startswith(('number:', 'backup:', 'previous:'))] + [f'backup:day{day}']
     of_part = [tag for tag in tags if tag.startswith(('ployz', 'format:', 'store:', 'began:', 'backup:'))]
     for ns in range(namespaces):
         tags.append(f'saved:ns{ns}')
         tags += [f'{kind}:ns{ns}/part:' + snapshot(f'/ns{ns}.{kind}.tar', of_part) for kind in ('volume', 'image')]
-    snapshot('/catalogue.json', tags + [f'number:{day}'])
+    snapshot('/catalogue.json', tags + [f'number:{day}', f'previous:{previous}'])
+    return f'day{day}'
 
 
+last = next(tag.removeprefix('backup:') for tag in catalogue['tags'] if tag.startswith('backup:'))
 for each in range(2, days + 1):
-    backup(each)
+    last = backup(each, last)

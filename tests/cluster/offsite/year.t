@@ -30,6 +30,8 @@ works offsite backup
 [ -z "$problems" ] || bail "the first backup fails: $problems"
 { by_hand cat --quiet masterkey && by_hand snapshots --json --tag catalogue; } | jq -s flatten |
 	python3 tests/cluster/offsite/year-fill.py "$repository" 365 5 || bail 'cannot fill the repository'
+# The store has no record of these backups, so they count as those of another writer.
+works offsite choose day365 --yes
 
 drop_caches
 works offsite ls

@@ -1,9 +1,8 @@
 #!/bin/sh
-# test: long, 330 s; needs: clients browser
+# test: long, 330 s; needs: clients browser; alone: it limits the time in which a large cluster is drawn
 # Drives the page in headless Chromium against three machines; checks.mjs has the checks. With SHOTS=DIR, it also saves a
 # picture of each view.
 . tests/cluster/ui/lab.sh
 
 engine_image shop:1 || bail 'the engine takes no image'
-need_priority
 drive checks.mjs
