@@ -434,7 +434,7 @@ case_away() {
 
 offers_restore() {
 	ctl status >"$work/status.out" 2>&1
-	offer=$(tr -s '\n ' ' ' <"$work/status.out" | grep -o 'run `ployzctl offsite restore[^`]*`' | head -n 1 | cut -d '`' -f 2)
+	offer=$(tr -s '\n ' ' ' <"$work/status.out" | grep -o 'run `ployzctl failover [^`]*`' | head -n 1 | cut -d '`' -f 2)
 	[ -n "$offer" ] || { sleep 1 && false; }
 }
 

@@ -77,7 +77,9 @@ for verb in doctor 'ps shop' 'ns show shop'; do
 	offers 'failover m3' $verb || wrong "$verb does not offer the standby: $(cat "$work/out")"
 done
 # The volume of blog has the same step.
-ctl --json doctor | grep 'volume shop/data[^"]* lost' | grep -q '`ployzctl failover m3`' || wrong 'doctor has no failover for shop'
+ctl doctor >"$work/out" 2>&1
+grep -A 1 'volume shop/data.* lost' "$work/out" | grep -q '`ployzctl failover m3`' ||
+	wrong "doctor has no failover for shop: $(cat "$work/out")"
 for verb in 'volume ls shop' 'volume show shop/data' "plan -f $work/shop.yaml" \
 	'restart shop/db' 'migrate shop/db --to m2 --yes' 'volume rm shop/data --on m3'; do
 	# shellcheck disable=SC2086 # a list of words
