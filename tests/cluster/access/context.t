@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 34 s; needs: clients
 # A context with two machines, each with its own sshd and bus password, while the first is switched off.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

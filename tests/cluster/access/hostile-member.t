@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 85 s
 # An attacker controls one of three machines, with its keys and passwords. This tests the attacks on the other machines
 # and the protections that refuse them. The last section confirms the abilities that ployz(8) lists under
 # "A compromised machine".

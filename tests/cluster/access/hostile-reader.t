@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 30 s
 # An attacker has the credentials of m2, and records everything that the store passes to a leaf link that ignores its
 # permissions. An operator on m1 deploys and reads logs meanwhile, through the daemons of m1 and of m3.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 39 s; needs: clients
 # Tests that secrets reach only the container that names them. The test searches for the secret values on the disk, in
 # every stream, in the output of all programs, in every command line, and in agentd's memory.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 113 s; needs: clients
 # A branch with its own values never runs with those of production, and plans and notes name the variables.
 # shellcheck disable=SC2016 # the variables are those of Compose and of the containers
 . tests/cluster/access/access.sh

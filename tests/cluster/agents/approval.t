@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients
+# test: long, 29 s; needs: agents clients
 # `deploy --approved` runs the plan with that digest, or is refused with exit code 5 and changes nothing.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/lib/tap.sh

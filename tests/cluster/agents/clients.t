@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients mcp-clients
+# test: long, 471 s; needs: agents clients mcp-clients
 # The official TypeScript SDK, and the Inspector in both revisions of the protocol, list and call every tool of
 # `ployzctl mcp` on three machines with real engines. Each client has a namespace and a key of its own.
 # shellcheck disable=SC2016,SC2154 # backquotes in patterns; the libraries set the variables

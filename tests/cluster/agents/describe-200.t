@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents
+# test: long, 85 s; needs: agents
 # `describe` stays within 16 KB for 200 machines with 100 namespaces, whether they are healthy or not. The store is real,
 # and the daemons are fakes: all machines give the same answers, so all namespaces have the same ids for their instances.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents feeds-image
+# test: long, 120 s; needs: agents feeds-image
 # `describe` on the cluster of examples/feeds, with real engines: its size, narrow keys, and an incident.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients
+# test: long, 105 s; needs: agents clients
 # What narrow keys can do: a job creates, updates and removes previews, and a reader plans for someone else.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/cluster/agents/keys.sh

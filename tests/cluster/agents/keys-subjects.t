@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients
+# test: long, 118 s; needs: agents clients
 # Sends every request of the bus with each kind of narrow key, and appends to every subject of the store. Nothing changes.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/cluster/agents/keys.sh

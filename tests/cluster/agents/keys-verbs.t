@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients
+# test: long, 86 s; needs: agents clients
 # Runs every verb with each kind of narrow key against the namespace `shop` and the cluster. Nothing changes.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/cluster/agents/keys.sh

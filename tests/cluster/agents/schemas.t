@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-# test: long, 200 s; needs: agents c-tests
+# test: long, 291 s; needs: agents c-tests
 # Holds the JSON Schemas against the product, with python3-jsonschema: the manifests and Compose files of the tree, the
 # manifests of the C tests, each key with values of every form, and the JSON of the transcripts.
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: agents clients
+# test: long, 40 s; needs: agents clients
 # `route trace` agrees with what curl gets from a real gateway: for many URLs, and with a fault at each step. Every
 # trace runs with a read-only key.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 91 s; needs: clients
 # Tests `exec`, `run`, `cp` and `port-forward` on Docker and Podman.
 # shellcheck disable=SC2016 # the containers' shells expand the variables
 . tests/cluster/commands/commands.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 54 s
 # Tests `restart`, `scale` and `ns manifest`.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 299 s; needs: clients
 # Tests `exec` and `run` with BULK_MB of data, with readers that stall, and when the client, agentd or the link fails.
 . tests/cluster/commands/commands.sh
 

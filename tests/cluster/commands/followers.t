@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 159 s
 # Tests that the dependents of a moved service are restarted without the client, and that a pending restart is a problem.
 . tests/cluster/commands/commands.sh
 

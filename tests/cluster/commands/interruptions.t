@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 122 s; needs: clients
 # Tests `exec`, `run` and `cp` while a snapshot pauses the instance, and while the engine is slow or restarts.
 # shellcheck disable=SC2016 # the containers' shells expand the variables
 . tests/cluster/commands/commands.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 88 s; needs: clients
 # Tests ployzctl-docker on Linux's Docker, without the host's network.
 # shellcheck disable=SC2016 # other shells expand the variables
 . tests/cluster/commands/commands.sh

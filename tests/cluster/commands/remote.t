@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 67 s; needs: clients
 # Tests `image push` from the engine of a workstation, the streams of `exec`, and the page, through ssh.
 . tests/cluster/commands/commands.sh
 . tests/lib/engine.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 44 s
 # Tests `deploy --watch --rollback` with a worker that crashes after the commit, also against another operator's deploy.
 . tests/cluster/commands/commands.sh
 

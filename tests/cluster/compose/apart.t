@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 60 s; needs: compose
 # Tests that later commands keep a branch apart from the host paths and secrets of its source, and that a global service
 # does not give a database an empty volume.
 . tests/lib/tap.sh

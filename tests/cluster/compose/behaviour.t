@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 400 s; needs: compose
+# test: long, 646 s; needs: compose
 # Runs the projects in tests/cluster/compose/behaviour under Compose, and then under Ployz on the same engine, through a deploy,
 # a change, a crash, and a stall and a restart of the engine. Compares what clients and `exec` observe after each of these phases.
 # PROJECTS selects some projects. behaviour-steps.sh describes the file `steps` of a project.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 53 s; needs: compose
 # Builds a Compose project with each client of Docker on this machine, and with Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 57 s; needs: compose
 # Tests a container's options, directories in `files`, fields of secrets and `expand` on Docker and Podman.
 # shellcheck disable=SC2016 # agentd and the containers' shells expand the variables
 . tests/cluster/commands/commands.sh

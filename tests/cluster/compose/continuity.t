@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 217 s; needs: compose
 # What outlasts a release on Docker and Podman: addresses, host names, working pages, the way back, and a worker's task.
 # shellcheck disable=SC2016 # the containers expand these variables
 . tests/cluster/commands/commands.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 53 s; needs: compose
 # Tests that a project's data is not overwritten or deleted without notice.
 . tests/cluster/commands/commands.sh
 

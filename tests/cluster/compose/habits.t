@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 143 s; needs: compose
 # Tests what a user of Compose expects of input, entry points and builds.
 # shellcheck disable=SC2016 # the containers' shells expand the variables
 . tests/cluster/commands/commands.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 131 s; needs: compose
 # Tests stuck health checks, a suspended engine and `ready.restart_after`, on Docker and Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 137 s; needs: compose
 # Tests `once`, `may_finish`, `ready.restart` and `ready.image` on Docker and Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 31 s; needs: compose
 # Tests the privileges that `ns policy` gives to a namespace, on Docker and Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 70 s; needs: compose
 # Deploys a Compose project with a build, variables and data directories to Docker and Podman.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 33 s; needs: compose
 # A real nginx in front of a service: aliases, `replace_with` under load, and the default routes for HTTP and TLS.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

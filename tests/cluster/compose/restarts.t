@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 341 s; needs: compose
 # A hung replica is restarted, and a busy or sick one is not. Requests wait for a restart, but not for a crash loop.
 . tests/cluster/commands/commands.sh
 

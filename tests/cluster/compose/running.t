@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 181 s; needs: compose
 # Tests what keeps a deployed Compose project running and its data safe, on Docker and Podman. behaviour.t compares the rest
 # with Compose.
 # shellcheck disable=SC2016 # the containers' shells expand the variables

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: compose
+# test: long, 36 s; needs: compose
 # Tests the takeover of a Compose project in a cluster of two machines, and what a terminal shows of a first deploy.
 . tests/cluster/commands/commands.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 153 s; needs: clients
 # Tests deploys on three machines that share one store, each with its own engine, bus, gateway and resolver. In each
 # case a machine is killed in one phase of a deploy: either the machine that executes the deploy, or another.
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 28 s; needs: clients
 # A service gets an empty volume in place of its data only after a warning, and each printed way back works.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

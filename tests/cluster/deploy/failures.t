@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 24 s; needs: clients
 # Tests how failed containers are reported: the output of failed deploys, and restarts and reasons in `ps`.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 33 s
 # Tests on two machines with the fake engine that the loss of a volume's machine is reported, that the volumes are named
 # before its removal, and that each printed step works as it is printed.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 40 s; needs: clients
 # Tests the order of a deploy and the conditions that stop one: concurrent deploys, a stale plan, a failing candidate,
 # host ports, stop-first, depends_on and pre_deploy. The committed revision must keep serving.
 . tests/lib/tap.sh

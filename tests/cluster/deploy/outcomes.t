@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 22 s
 # Tests on two machines with the fake engine that a failed deploy reports what it changed, that the next plan knows its
 # volumes, and that a rollback commits.
 . tests/lib/tap.sh

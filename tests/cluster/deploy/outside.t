@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 24 s; needs: clients
 # Tests plans and reports after a change outside of a deploy: a container that was stopped or removed, a gateway that
 # hangs, a grant that was withdrawn. It also checks that a deploy which changes nothing appends nothing.
 . tests/lib/tap.sh

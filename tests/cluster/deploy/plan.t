@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 23 s; needs: clients
 # Tests with the fake engine that plans name changed settings without secret values, and that a deploy asks before it
 # replaces another project.
 . tests/lib/tap.sh

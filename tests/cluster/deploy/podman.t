@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 19 s; needs: clients
 # Runs the end-to-end test of a deploy on Podman's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 28 s; needs: clients
 # The variables of a branch through deploys, rollbacks and a refresh, a rollback after a scale, and a complete removal.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/lib/tap.sh

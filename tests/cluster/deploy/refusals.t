@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 19 s; needs: clients
 # Bad input gets an error that names the object, the reason and the next step, and nothing changes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 49 s; needs: clients
 # Tests revisions and failures after a commit with a real cluster: diff, rollback with the images that ran, cancel,
 # sweep, a route that the gateway cannot serve; status and exit codes report each of them.
 . tests/lib/tap.sh

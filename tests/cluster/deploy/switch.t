@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 24 s; needs: clients
 # Redeploys a service of two replicas under a steady load through the gateway. No request may fail.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 67 s
 # Tests that a change that was sent and not answered ends with exit code 9, and with a next step that works.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 660 s; needs: compose desk-image newest-docker; alone: it limits the time for which requests are held
+# test: long, 909 s; needs: compose desk-image newest-docker; alone: it limits the time for which requests are held
 # `make check-desk`: ships good and broken releases of examples/desk to three machines with real container engines.
 #
 # The files in tests/cluster/desk/steps are sourced in the order of their names, and use the functions of tests/cluster/desk/desk.sh.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 14 s; needs: clients
 # A `ployzctl dev` with its own dockerd is killed and restarted at once. Nothing may be left after it exits.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

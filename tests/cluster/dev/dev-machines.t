@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 59 s
 # Tests `ployzctl dev --machines 3` with the fake engine. Links are cut, lose packets and delay packets; a machine is
 # paused, loses power and is restarted. Nothing may be left at the end.
 . tests/lib/tap.sh

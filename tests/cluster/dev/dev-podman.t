@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 8 s
 # Tests `ployzctl dev --machines 2 --engine podman`: the example runs on two machines, each with its own Podman.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

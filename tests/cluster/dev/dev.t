@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 17 s; needs: clients
 # Tests `ployzctl dev` (starting, restarting and stopping programs; refused starts; several clusters at once) and
 # `ployzctl init`.
 . tests/lib/tap.sh

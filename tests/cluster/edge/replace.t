@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https clients
+# test: long, 225 s; needs: https clients
 # Each of three machines is drained, removed and replaced as docs/visitors.md describes, while visitors come through a
 # balancer and a CDN. The first machine of a lab cannot join again, so m4 replaces it.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 72 s; needs: clients
 # agentd against real nats-servers and a real container engine: locks, images, instances, facts, output, presumed abort.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 6 s; needs: clients
 # agentd moves volumes with a real engine and the real ployz-volume. One agentd is both ends, over loopback.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 18 s; needs: clients
 # Images without a registry: two machines, each with its own container engine. An image that one machine lacks is copied
 # from the other, layer by layer, by `image push` and by a deploy.
 . tests/lib/netns.sh

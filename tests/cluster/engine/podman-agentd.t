@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 96 s; needs: clients
 # Runs the test of agentd on Podman's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

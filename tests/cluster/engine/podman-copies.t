@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 20 s; needs: clients
 # Runs the test of moving volumes on Podman's socket.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 27 s; needs: clients
 # Runs the test of the settings known from Compose with Podman, which implements several of them differently.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 18 s; needs: clients
 # Settings known from Compose, with real containers: cleared entrypoints, volume owners, limits, tmpfs options, host
 # addresses, and a registry that requires a password.
 . tests/lib/tap.sh

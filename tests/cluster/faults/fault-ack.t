@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 22 s
 # Tests lost messages between leased and the store. For each write of a deploy, the test drops the answer, drops the
 # answer and that of the read-back, drops the write, or delays the write until after its retry. In each case the deploy
 # must succeed, the writer must recognise its own entry, and the log must have exactly one opening and one closing

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 21 s; needs: clients
 # Kills all programs at once and restarts them. The committed state must be served again without a command, by the same
 # containers, which never stopped.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 40 s; needs: clients
 # Steps the wall clock forward and back by an hour for all programs that are not written in Go. Nothing may expire or
 # hang, and a deploy that spans the step must succeed and keep its lease.
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 28 s; needs: clients
 # Tests containers that misbehave: they print arbitrary bytes or 1 GB without a newline, exit in a loop, or answer
 # probes with 10 MB, with nothing, or with one byte a second. Such a service must not block other deploys, so a service
 # of another namespace is deployed and timed during each case. ps, status and logs must keep working, agentd's memory

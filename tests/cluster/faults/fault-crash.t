@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 191 s; needs: clients
 # The crash matrix: kill -9 of every program, and `lease break`, at every phase of a deploy, under a steady load of the
 # gateway. A rollout is held before the phase (PLOYZ_FAILPOINT of leased(8)), the victim is killed, and the rollout
 # continues without it. Each case is one result: traffic continued, nothing of the committed head was touched, the next

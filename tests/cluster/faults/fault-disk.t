@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 81 s; needs: clients
 # Fills the disk of the store, the local bus, agentd's state, the gateway's files or the container engine. Writes are
 # refused with the cause and the next step, traffic continues, and everything recovers automatically once space is free.
 # The disks are small tmpfs mounts of this test.

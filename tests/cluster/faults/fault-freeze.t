@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 65 s
 # Stops leased with SIGSTOP while another deploy is forced through with `lease break`. When it resumes, it must not
 # commit and must report why. It is stopped between two renewals, before each of its writes, and with each write under
 # way. All cases run at the same time, each in its own namespace.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 67 s; needs: clients
 # Tests deploys while routed or dnsd is down and the proxy keeps serving. Replaced instances are not removed before the
 # daemon confirms, no deploy fails, and the pending clean-up is recorded. When the daemon returns, a sweep removes the
 # instances and closes the record. Several namespaces run at the same time, each with a different change.

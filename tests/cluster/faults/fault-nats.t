@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 59 s; needs: clients
 # Tests the nats-servers of Debian's releases (tests/setup/nats-servers). With the oldest supported and the newest
 # packaged version, a cluster survives the killing of its servers. A version that is too old is refused with a one-line
 # error.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 60 s; needs: clients
 # Tests faults in the window of a stop-first update: its old instance is drained or stopped, its candidate starts or is
 # ready, and the deploy has not committed. Then the holder, its lease, the participant, or several of them are lost.
 # Without a further command the committed instance runs again within 45 s (presumed abort, agentd(8)), and its candidate

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 29 s; needs: clients
 # Tests a store that returns with different contents: recreated, reverted to an older copy, behind in one stream, or
 # diverged. Gateways and resolvers serve the last good view, also when they and the other daemons are restarted
 # meanwhile; no command removes a serving instance; `status` exits with 1 and names `ployzctl store accept`. Once an

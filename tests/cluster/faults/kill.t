@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 126 s; needs: clients
 # Kills each process of the cluster in turn with SIGKILL, when idle and during a deploy, under a steady load. Traffic
 # continues, containers keep running, and the next deploy succeeds.
 . tests/lib/tap.sh

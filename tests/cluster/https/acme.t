@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https clients
+# test: long, 249 s; needs: https clients
 # Certificates from pebble, which rejects half of all nonces, on three machines and under faults. knot serves the zone
 # `example`, in which every name points to all machines unless it has a record of its own.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https clients
+# test: long, 77 s; needs: https clients
 # Certificates from pebble behind a proxy that redirects to HTTPS, and reaches the gateway only over TLS.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

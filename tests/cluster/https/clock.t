@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https clients
+# test: long, 11 s; needs: https clients
 # Sets the clock of a machine's daemons years ahead and behind, and corrects it. Nothing invalid may remain.
 # nats-server bypasses libfaketime, so the store keeps the real time.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https clients
+# test: long, 83 s; needs: https clients
 # The cluster's own CA, the operator's certificates, passwords and pauses on three machines; a boot without the store,
 # damaged files, a join, a rotation and a backup. An empty FAULTS leaves out the 1,000 certificates.
 . tests/lib/tap.sh

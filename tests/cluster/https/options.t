@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: https
+# test: long, 51 s; needs: https
 # Route options and certificates in a real HAProxy. The test writes the store's entries and certd's supply itself.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 14 s; needs: clients
 # One ext4 holds a machine's engine, store and daemons. It is a problem from 90 %, with what takes its room, and the
 # printed steps free room also when it is full. ENGINE=podman tests that engine.
 . tests/lib/tap.sh

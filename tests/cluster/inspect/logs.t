@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 63 s; needs: clients
 # `logs` on two machines with the engine $LAB_ENGINE: across deploys, a move, a rotation, a full disk, `ns rm` and a
 # boot without the store.
 # shellcheck disable=SC2154 # the libraries set the variables

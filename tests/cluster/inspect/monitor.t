@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 35 s; needs: clients
 # `top`, `metrics`, `logs --previous` and `image prune` with a real engine and a real Prometheus.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

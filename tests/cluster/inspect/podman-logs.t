@@ -1,4 +1,4 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 73 s; needs: clients
 # Runs the test of `logs` on Podman.
 LAB_ENGINE=podman exec tests/cluster/inspect/logs.t

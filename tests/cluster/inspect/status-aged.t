@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 16 s
 # A check finds old problems behind thousands of deploy records, without reading these.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

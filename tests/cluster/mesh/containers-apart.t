@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 25 s; needs: clients
 # Tests containers on two machines whose engines write their own firewall rules. They reach each other through the mesh
 # with their own addresses, and only where the isolation permits it.
 . tests/lib/tap.sh

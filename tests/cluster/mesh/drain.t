@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 113 s; needs: clients
 # Drains machines with real engines: under load, past a held lease, with volumes, and when the machine is dead. Then
 # rebalances.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 66 s
 # Tests on two machines with real engines that a container's first name lookup and first connection succeed: at its
 # first start, after a restart and after a reboot. Also tests that a reused address gains no access, and that a deploy
 # does not depend on the other machine's agentd.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 38 s
 # Machines join a cluster with a token. Each is a network namespace with its own /run, wireguard-go, nats-server and
 # meshd; a bridge connects them.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 89 s; needs: clients
 # Tests a cluster on this host in which each machine has its own container engine. An image that only the first machine
 # has is deployed to all of them, while a machine loses power or is cut off. The cluster must be healthy after each
 # case.

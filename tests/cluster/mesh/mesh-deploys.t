@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 89 s
 # Tests deploys to all machines of a cluster on this host, during which a machine loses power, hangs or is cut off in
 # any phase. The cluster must be healthy after each case (`whole` in tests/lib/lab.sh).
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 15 s
 # A simulated machine of tests/bench/fleet has the subscriptions and consumers of a real one.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

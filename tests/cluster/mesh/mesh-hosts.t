@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 18 s
 # Tests that the verbs which take a machine away name the hosts that still resolve to it.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 185 s
 # Tests machines on this host that join, leave and return: with invalid tokens, over a bad link, two at once, and with a
 # wrong clock. The cluster must be healthy after each case (`whole` in tests/lib/lab.sh).
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 184 s
 # Tests clusters in which one link is down or one witness is silent: nothing of a running machine is replaced, `doctor`
 # names the link, and its step restores the requests.
 . tests/lib/tap.sh

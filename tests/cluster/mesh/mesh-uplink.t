@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 159 s
 # Tests which store each bus uses: after the growth to three stores, a relabelling and a restart, and while a store is
 # slow, cut off from the others, or lost.
 . tests/lib/tap.sh

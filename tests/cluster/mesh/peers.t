@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 70 s
 # No machine is special: every machine that joins gets an operator and the secrets, and any one machine may be lost.
 # The machines are those of `ployzctl dev --machines`, which join with `machine invite`; the engine is the fake one.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 23 s
 # Tests a deploy while one machine of `ployzctl dev --machines 3` is down. Its gateway cannot confirm, and is omitted
 # once no machine reaches it. The replaced instances on the other machines are removed at once, and its own when it
 # returns.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 37 s
 # Tests two machines in network namespaces with a real mesh. Instances on an unreachable machine are dropped from the
 # resolver's answers and the gateway's pool, and are restored when it returns. If no instance is reachable, the resolver
 # answers from the log.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 1021 s; needs: offsite clients
 # Injects faults at each step of an off-site backup, its retention and a restore, on two machines with real engines and
 # with restic over SFTP.
 #

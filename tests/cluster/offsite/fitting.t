@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 136 s; needs: offsite clients
 # Restores single volumes on two machines, of which one dies, and then the whole cluster on one machine that is too small
 # for it, from a repository that has moved.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 110 s; needs: offsite clients
 # The steps for a lost volume lead to its newest copy, also after the store was restored or recovered, and the service
 # runs after them. The copies with discarded writes are named as such.
 . tests/lib/tap.sh

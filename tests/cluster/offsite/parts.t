@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 80 s; needs: offsite clients
 # Tests on one machine that the parts of an off-site backup are independent: a volume that fails, an image that is
 # uploaded once, and what the retention keeps of them.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 180 s; needs: offsite clients
 # Tests the verbs `offsite` one after the other on one machine with a real engine and a directory as repository: the
 # backup, the three kinds of restore, the recovery with restic alone, and what bad input gets.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients offsite s3
+# test: long, 244 s; needs: clients offsite s3
 # Tests each kind of server with Debian's restic and a newer one, on one machine: a backup and its way back, the
 # retention, a lock that a killed restic has left, and what wrong credentials get.
 # SERVERS selects some, such as `debian-sftp newer-s3`.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 116 s; needs: offsite clients
 # Runs the off-site verbs through ssh from a workstation without restic, and counts the bytes that it carries.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

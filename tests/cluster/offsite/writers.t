@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: offsite clients
+# test: long, 87 s; needs: offsite clients
 # A removed machine that is turned on again writes to the same repository. Its backups are not those of the cluster.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients offsite
+# test: long, 160 s; needs: clients offsite
 # Uses a repository with a year of backups, on a server that delays each request by 60 ms. Each verb starts without a cache.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

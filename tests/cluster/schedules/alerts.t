@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 198 s
 # Tests alerts on three machines with the fake engine: webhooks that work and fail, the loss of the machine that runs
 # the checks, and the loss of the quorum. It prints how long each alert has taken.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 56 s; needs: clients
 # `heal` on three machines, one of which loses power and returns.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

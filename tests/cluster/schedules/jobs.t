@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 138 s; needs: clients
 # Tests the runs of jobs on Docker and Podman: their output, their limits, and what deploys, moves and faults do to them.
 # No job becomes due; each run is started as timerd starts it.
 . tests/cluster/commands/commands.sh

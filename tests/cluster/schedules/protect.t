@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 195 s; needs: clients
 # `ployzctl protect` on three machines with real engines: the standbys, the healing, other changes meanwhile, and its end.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 8 s; needs: clients
 # A store that is compacted between two restarts is still the same store for the gateway and the resolver.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 400 s
+# test: long, 890 s
 # With small stream limits, ten times their size is deployed without a refusal or a manual command, and the promised
 # rollbacks work. The operator has one namespace, and deploys a Compose project through the machine without a store.
 # With MACHINES=4, the store has three replicas. TIMES replaces the factor 10; it must be at least 2.

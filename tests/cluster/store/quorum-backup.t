@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 49 s
 # A backup of three stores is restored in its own cluster, and on a new machine.
 . tests/lib/quorum.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 132 s
 # A store's machine loses its power, hangs or is cut off at a step of a deploy, a join, a removal, a migration or a
 # recovery; or all machines lose their power. `case_end` in tests/lib/quorum.sh checks the invariants afterwards. m1 has
 # the instances and no store; the stores are on m2 to m5.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 209 s
 # Machines join and leave a cluster, and its stores and disks fail. `case_end` in tests/lib/quorum.sh checks the
 # invariants after each case.
 #

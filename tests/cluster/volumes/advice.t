@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 80 s; needs: clients
 # Follows the next steps that are printed for a machine with snapshots and standbys, and for lost volumes. None of them
 # leads to an empty volume.
 . tests/lib/tap.sh

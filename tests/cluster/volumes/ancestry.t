@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 148 s; needs: clients
 # Checks that a standby belongs to one volume, has the images that a failover needs, and is replaced only by its
 # descendants; and which snapshots of deploys are used and kept.
 . tests/lib/tap.sh

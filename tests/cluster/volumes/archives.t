@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 72 s; needs: clients
 # Tests `volume export` and `volume import` on a real engine: what an archive keeps, and which archives are refused.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 350 s; needs: clients
 # Runs branch, promote, snapshot, restore and rollback with the same commands on `ployzctl dev` and on
 # `ployzctl dev --machines 3`, each with the drivers dir and btrfs.
 . tests/lib/tap.sh

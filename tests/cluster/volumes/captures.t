@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 179 s; needs: clients
 # Injects each fault at each step of a branch, a restore and the refresh of a standby, on real engines and while the
 # service acknowledges synced writes. CASES and FAULTS are as in tests/cluster/volumes/faults.t.
 #

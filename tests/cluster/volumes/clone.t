@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 45 s; needs: clients
 # A copy of a running machine's disk stays out of the mesh. Other hardware alone stops nothing.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 53 s; needs: clients
 # Changes the cluster between the question of a verb and its answer. The verb then deletes or moves nothing that it has
 # not shown.
 . tests/lib/tap.sh

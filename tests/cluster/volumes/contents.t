@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 43 s; needs: clients
 # A copy with one wrong byte is neither committed nor kept, and `volume show` states which copies are verified.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 108 s; needs: clients
 # A btrfs stream keeps its rate, and waits for a cut link.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 154 s; needs: clients
 # A long copy waits for a cut link, and its repetition continues after the loss of a machine. m3 is the target.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

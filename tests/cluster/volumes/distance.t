@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 103 s; needs: clients
 # Compares the estimates of pauses with the real ones, for the round-trip times in RTTS (milliseconds) between all
 # machines. m1 executes the commands, and each machine has a store.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 33 s; needs: clients
 # Moves a volume from Docker to Podman and back, while the service acknowledges writes.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 185 s; needs: clients
 # Brings the machine of a volume back at each step of a failover. The failover then fails, or the old copy stays
 # stopped; and what it has lost is deleted only by name.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 269 s; needs: clients
 # Injects each fault at each step of a migration, on real engines and while the service acknowledges synced writes.
 #
 #   CASES='FAULT[/STEP,…] …'   only these, such as CASES='link cancel/seal,digest'

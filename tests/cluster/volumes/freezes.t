@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 22 s; needs: clients
 # A snapshot fails if a writer runs during its freeze.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 66 s; needs: clients
 # Backs up the databases of one namespace from the full machine m2. When m2 is dead, they return one after the other on
 # m1, which has room for one copy of each: `data` from its standby, and `plain` and `pooled` from the backup.
 . tests/lib/tap.sh

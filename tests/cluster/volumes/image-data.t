@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 83 s; needs: clients
 # What a service writes to a VOLUME of its image passes to its replacement, on Docker and on Podman.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 241 s; needs: clients
 # Recovers the volumes of the dead machine m2 on m1, which has no room for another copy, while faults meet each step.
 # DRIVER is dir or btrfs. KILLS selects the faults, and PHASES the steps before the commit.
 . tests/lib/tap.sh

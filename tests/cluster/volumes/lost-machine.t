@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 164 s; needs: clients
 # `failover` brings back what a lost machine had, with one deploy for each namespace, and names what it leaves out.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

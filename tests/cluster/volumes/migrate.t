@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 75 s; needs: clients
 # Tests `ployzctl migrate` on real engines without a fault: what it refuses, and services that share a volume.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

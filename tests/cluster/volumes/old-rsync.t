@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: old-rsync
+# test: long, 260 s; needs: old-rsync
 # Runs trees.t with rsync 3.2.7 on each side, and as the copy between a new and an older machine.
 #
 # Each run has a tenth of TREES, and at least 3.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 7 s
 # Shows that the judges of the volume tests can fail. Processes in a chroot take the place of containers, and break each
 # rule in turn.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 114 s; needs: clients
 # A partial copy shortens the next copy, serves nothing else, and is deleted.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

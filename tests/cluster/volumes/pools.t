@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 130 s; needs: clients
 # Tests the driver btrfs on Docker (m1) and Podman (m2): conversions, moves, quotas and a pool that is not mounted. The
 # engine of m1 is on an XFS, where the driver dir uses reflinks. MB is the size of the standby that is refreshed.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients feeds-image
+# test: long, 188 s; needs: clients feeds-image
 # Branches PostgreSQL while pgbench runs, and checks each copy. With FAULTS=whole there are 20 branches, otherwise 3.
 # Where there are two volumes, the tables are on one and their write-ahead log is on the other.
 . tests/lib/tap.sh

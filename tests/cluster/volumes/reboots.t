@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 226 s; needs: clients
 # Two services that mount one volume run again after a restart of agentd and after a power failure: in every mode of the
 # volume, with and without a secret file, a standby and a published port.
 . tests/lib/tap.sh

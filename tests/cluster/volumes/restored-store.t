@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 108 s; needs: clients
 # Restores the store from a backup that precedes a failover. No deploy then continues on the old copy, and the printed
 # steps lead to the newer one.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 141 s; needs: clients
 # A disk that has gone back in time overwrites no standby and expires no backup, until an operator has chosen the data.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

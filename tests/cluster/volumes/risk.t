@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 61 s; needs: clients
 # A standby or backup that would not work is a problem until its step is taken. `risk` needs only a read-only key, changes nothing,
 # and the commands that `machine rm` prints work.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 162 s; needs: clients
 # A command waits for a slow engine or daemon and reports that. At its deadline it fails, and no replica moves.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

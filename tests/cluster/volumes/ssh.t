@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 18 s; needs: clients
 # Tests `volume import`, `deploy` and `volume export` through ssh on a real engine: a cut stream never counts as whole.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 60 s; needs: clients
 # Continues a service on its standby after its machine has lost power, and starts that machine again.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package times
+# test: long, 88 s; needs: clients package times
 # Tests the installed system under systemd, set up as an operator would. Every unit runs, recovers from killed
 # processes, a reboot and conflicting programs, and has no more privileges than it needs.
 . tests/lib/tap.sh
