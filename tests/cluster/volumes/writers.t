@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 55 s; needs: clients
 # Deploys that give an exclusive volume another writer: the writers never overlap, and no deploy meets agentd's check.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -10,13 +10,13 @@ apart "$0"
 . tests/cluster/volumes/service.sh
 . tests/cluster/volumes/verbs.sh
 
-# service NAME VOLUME [KEYS]: a service that appends its container's name to the volume, 20 times a second. VOLUME may
-# be empty.
+# service NAME VOLUME [KEYS]: a service that appends a random id of its process to the volume, 20 times a second. The
+# host name would not do, because a replacement keeps it. VOLUME may be empty.
 service() {
 	cat <<-END
 	  $1: {image: $image, pull: never, stop_grace: 100ms, restart: always, ready: {running: 1s}, ${3:+$3,}
 	    mounts: [${2:+{volume: $2, target: /data\}}],
-	    command: [/bin/sh, -c, 'while busybox usleep 50000; do hostname >>/data/log; done 2>&-']}
+	    command: [/bin/sh, -c, 'read id </proc/sys/kernel/random/uuid; while busybox usleep 50000; do echo \$id >>/data/log; done 2>&-']}
 	END
 }
 
