@@ -1,4 +1,4 @@
-/* Tells the receiver of a request, signed or not, how long the sender will wait. */
+/* Reports to the receiver of a request, signed or not, how long the sender will wait. */
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
 

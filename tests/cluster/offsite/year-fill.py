@@ -51,7 +51,8 @@ def snapshot(path, tags):
 
 
 def backup(day, previous):
-    tags = [tag for tag in catalogue['tags'] if not tag.startswith(('number:', 'backup:', 'previous:'))] + [f'backup:day{day}']
+    tags = [tag for tag in catalogue['tags'] if not tag.startswith(('number:', 'backup:', 'previous:'))]
+    tags.append(f'backup:day{day}')
     of_part = [tag for tag in tags if tag.startswith(('ployz', 'format:', 'store:', 'began:', 'backup:'))]
     for ns in range(namespaces):
         tags.append(f'saved:ns{ns}')
