@@ -11,7 +11,7 @@ use POSIX qw(setsid WNOHANG);
 use Time::HiRes qw(clock_gettime sleep CLOCK_MONOTONIC);
 
 my $PLACES = 4;
-my $PLACES_MAX = 8;
+my $PLACES_MAX = 12;
 my $CLUSTER_PLACES = 4;
 my $IDLE_MIN = 0.15;
 my $IDLE_PERIOD_S = 2;
