@@ -54,7 +54,8 @@ def backup(day, previous):
     tags = [tag for tag in catalogue['tags'] if not tag.startswith(('number:', 'backup:', 'previous:'))]
     tags.append(f'backup:day{day}')
     of_part = [tag for tag in tags if tag.startswith(('ployz', 'format:', 'store:', 'began:', 'backup:'))]
-    for ns in range(namespaces):
+    # `offsite choose` reads the last catalogue, which does not have the invented namespaces.
+    for ns in range(namespaces if day < days else 0):
         tags.append(f'saved:ns{ns}')
         tags += [f'{kind}:ns{ns}/part:' + snapshot(f'/ns{ns}.{kind}.tar', of_part) for kind in ('volume', 'image')]
     snapshot('/catalogue.json', tags + [f'number:{day}', f'previous:{previous}'])
