@@ -8,14 +8,30 @@
 
 /* A machine that has just failed delays a command this long. */
 #define STATUS_USEC (3 * 1000000ull)
+/* A deploy makes five checks, each of two round trips. Answers of this age still pass a check, but
+ * only new ones fail it. */
+#define REUSE_USEC (5 * 1000000ull)
 
 static const char *const daemons[] = { DAEMON_NAMES };
+
+/* The last answers of the members. */
+static struct {
+	char *machine; /* of the session that has asked */
+	uint64_t usec; /* boot-time clock */
+	struct support support;
+} last;
+
+static bool passes_with_last_answers(const struct ployzctl *ctl, const struct pairs *needs)
+{
+	return last.machine && streq(last.machine, ctl->machine) && !ctl->ended &&
+	       boot_now_usec() - last.usec < REUSE_USEC &&
+	       support_check(&last.support, needs, NULL) == 0;
+}
 
 static int check_members(struct ployzctl *ctl, const struct pairs *needs, struct failure *failure)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
 	const int r = await_keyring(ctl, KEYRING_MACHINES, &keyring, failure);
 
 	if (r < 0)
@@ -28,13 +44,17 @@ static int check_members(struct ployzctl *ctl, const struct pairs *needs, struct
 			answers_ask_status(ctl, &answers, i->key, daemons[j], STATUS_USEC);
 	if (await_answers(ctl, &answers) < 0)
 		return -EINTR;
+	support_clear(&last.support);
+	free(last.machine);
+	last.machine = xstrdup(ctl->machine);
+	last.usec = boot_now_usec();
 	for (size_t i = 0; i < answers.count; i++) {
 		const struct machine_answer *answer = &answers.items[i];
 
-		support_add_status(&support, answer->machine, answer->status,
+		support_add_status(&last.support, answer->machine, answer->status,
 				   keyring_features(&keyring, answer->machine));
 	}
-	support_check(&support, needs, failure);
+	support_check(&last.support, needs, failure);
 	return failure_is_set(failure) ? -EREMOTEIO : 0;
 }
 
@@ -42,7 +62,7 @@ static int check_needs(struct ployzctl *ctl, const struct pairs *needs, const ch
 		       struct failure *failure)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-	const int r = check_members(ctl, needs, &why);
+	const int r = passes_with_last_answers(ctl, needs) ? 0 : check_members(ctl, needs, &why);
 
 	if (r == 0 || r == -EINTR)
 		return r;

@@ -503,9 +503,10 @@ static bool keep_image(const struct building *b, struct service *service, const 
 	    compose_at(build, "no_cache_filter") ||
 	    streq(compose_text(build, "pull_policy"), "build"))
 		return false;
-	if (!build_args_match(build, sources, image) ||
+	if (!sources ||
 	    builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "image", "inspect",
 							    image, NULL }) ||
+	    !build_args_match(build, sources, image) ||
 	    !is_on_its_machine(b->project, service->name, image))
 		return false;
 	terminal_line(stderr,
