@@ -9,11 +9,13 @@
 
 #include "agentd/image/bases.h"
 #include "agentd/image/intake.h"
+#include "agentd/image/oci.h"
 
 /* The file, the engine's copy of it and the image are on the disk at the same time. */
 #define UPLOAD_COPIES 3
 #define UNPACK_BYTES ((size_t)128 << 10) /* for each turn of the loop */
 #define LOADED_NAME "Loaded image: "
+#define BASE_MISSING "the image with its lower layers is not available"
 
 struct load {
 	struct client *client;
@@ -26,6 +28,8 @@ struct load {
 	struct intake *intake; /* NULL: the engine gets the archive as it is */
 	bool received;
 	struct bases *bases;
+	bool refers;	    /* the archive only refers to the files of the base */
+	char *id;	    /* that the engine has given the image, or NULL */
 	const char *config; /* the result of intake_finish() */
 	struct engine_request *request;
 	struct image_lookup *lookup;
@@ -109,10 +113,34 @@ static void give_name(struct load *load, const char *loaded)
 		   &load->request);
 }
 
+static void name_rewritten(struct load *load)
+{
+	const struct agentd *agentd = load->client->agentd;
+	_cleanup_json_ json_t *manifest =
+		agentd->engine->containerd ? intake_describe(load->intake) : NULL;
+
+	if (manifest)
+		uploaded_remember(agentd->config->daemon.state, load->id, manifest);
+	give_name(load, load->id ?: load->config);
+}
+
+/* The engine accepts references to missing files, so the base must have existed until now. */
+static void on_base_found(_unused_ const struct engine_answer *answer,
+			  const struct image_seen *seen, void *userdata)
+{
+	struct load *load = userdata;
+
+	load->lookup = NULL;
+	if (seen && streq(seen->digest, load->base))
+		name_rewritten(load);
+	else
+		fail(load, FAILURE_STALE, NEXT_REPEAT, BASE_MISSING);
+}
+
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct load *load = userdata;
-	_cleanup_free_ char *id = NULL, *error = copy_load_error(answer, &id);
+	_cleanup_free_ char *error = copy_load_error(answer, &load->id);
 	const char *loaded = error ? NULL : strstr(answer->body, LOADED_NAME);
 
 	load->request = NULL;
@@ -120,8 +148,11 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 		fail(load, FAILURE_STALE, NEXT_REPEAT, error);
 	else if (error)
 		fail(load, FAILURE_ENGINE, NEXT_STATUS, error);
+	else if (load->refers)
+		load->lookup = image_lookup(load->client->agentd, NULL, load->base, ENGINE_USEC,
+					    on_base_found, load);
 	else if (load->config)
-		give_name(load, id ?: load->config);
+		name_rewritten(load);
 	else if (loaded && !strchr(load->name, '@') && !image_is_id(load->name))
 		give_name(load, loaded + strlen(LOADED_NAME));
 	else
@@ -168,22 +199,36 @@ static void on_exported(const struct engine_answer *answer, void *userdata)
 		fail(load, FAILURE_STALE, NEXT_REPEAT, answer->message);
 }
 
+/* Returns whether the files of the base are known. */
+static bool refer_to_base(struct load *load, size_t n_layers)
+{
+	const struct agentd *agentd = load->client->agentd;
+	_cleanup_json_ json_t *manifest =
+		agentd->engine->containerd ? uploaded_find(agentd->config->daemon.state, load->base)
+					   : NULL;
+
+	if (manifest)
+		intake_refer(load->intake, manifest, n_layers);
+	load->refers = manifest != NULL;
+	return load->refers;
+}
+
 static void on_bases(void *userdata)
 {
 	struct load *load = userdata;
 	struct engine *engine = load->client->agentd->engine;
 	char *const *layers = intake_layers(load->intake);
 	const struct base *base = bases_best(load->bases, layers);
+	const size_t shared = base ? layers_common(layers, base->layers) : 0;
 	const struct http_options export = { .on_body = on_export,
 					     .userdata = load,
 					     .timeout_usec = COPY_LOAD_USEC };
 	_cleanup_free_ char *path = NULL;
 
 	if (!base) {
-		fail(load, FAILURE_STALE, NEXT_REPEAT,
-		     "the image with its lower layers is not available");
-	} else if (bases_are_implied(engine)) {
-		finish_archive(load, layers_common(layers, base->layers));
+		fail(load, FAILURE_STALE, NEXT_REPEAT, BASE_MISSING);
+	} else if (bases_are_implied(engine) || refer_to_base(load, shared)) {
+		finish_archive(load, shared);
 	} else {
 		path = xasprintf("/images/%s/get", base->id);
 		engine_http(engine, path, &export, on_exported, &load->request);
@@ -281,6 +326,7 @@ static void on_release(void *work)
 	closep(&load->file);
 	free(load->name);
 	free(load->base);
+	free(load->id);
 	free(load);
 }
 

@@ -11,11 +11,11 @@
 
 #include "agentd/image/bases.h"
 #include "agentd/image/intake.h"
+#include "agentd/image/oci.h"
 
 #define DISK_CHECK_BYTES (16U << 20) /* bytes written between free-space checks */
 #define BASES_MAX 8		     /* that are exported for missing layers */
 #define OCI_MANIFEST "application/vnd.oci.image.manifest.v1+json"
-#define OCI_INDEX "application/vnd.oci.image.index.v1+json"
 
 struct image_export {
 	struct agentd *agentd;
@@ -117,55 +117,26 @@ static void read_archive(struct image_export *e, const char *id)
 
 /* --- the temporary index */
 
-/* Takes ownership of `json`, and returns its descriptor. Without a name, the file is a blob. */
-static json_t *add_json(struct strbuf *archive, const char *name, json_t *json)
-{
-	static const char zeros[TAR_BLOCK];
-	_cleanup_json_ json_t *owned = json;
-	_cleanup_free_ char *text = json_text(owned);
-	const size_t size = strlen(text);
-	_cleanup_free_ char *hex = hash_hex(text, size), *blob = xasprintf("blobs/sha256/%s", hex);
-	unsigned char header[TAR_BLOCK];
-
-	tar_header(name ?: blob, size, header);
-	strbuf_add(archive, header, sizeof(header));
-	strbuf_add(archive, text, size);
-	strbuf_add(archive, zeros, tar_padded(size) - size);
-	return json_pack("{s:O*, s:s+, s:I}", "mediaType", json_object_get(owned, "mediaType"),
-			 "digest", "sha256:", hex, "size", (json_int_t)size);
-}
-
-static json_t *index_of(json_t *entries)
-{
-	return json_pack("{s:i, s:s, s:o}", "schemaVersion", 2, "mediaType", OCI_INDEX, "manifests",
-			 entries);
-}
-
 /* Returns the id of an index with a manifest for each layer, and one without a layer. The engine
  * exports those that are complete. It unpacks none, because their platform is unknown. */
 static char *write_index(struct strbuf *archive, const json_t *manifest)
 {
 	const json_t *layers = json_object_get(manifest, "layers");
 	json_t *entries = json_array();
-	_cleanup_json_ json_t *index = NULL;
 
 	for (size_t i = 0; i <= MIN2(json_array_size(layers), (size_t)COPY_LAYERS_MAX); i++) {
 		json_t *part =
 			json_pack("{s:i, s:s, s:O, s:[O*]}", "schemaVersion", 2, "mediaType",
 				  OCI_MANIFEST, "config", json_object_get(manifest, "config"),
 				  "layers", json_array_get(layers, i));
-		json_t *entry = add_json(archive, NULL, part);
+		json_t *entry = oci_add_blob(archive, part);
 
 		json_object_set_new(
 			entry, "platform",
 			json_pack("{s:s, s:s}", "os", "unknown", "architecture", "unknown"));
 		json_array_append_new(entries, entry);
 	}
-	index = add_json(archive, NULL, index_of(entries));
-	json_decref(add_json(archive, "index.json", index_of(json_pack("[O]", index))));
-	json_decref(
-		add_json(archive, "oci-layout", json_pack("{s:s}", "imageLayoutVersion", "1.0.0")));
-	return xstrdup(json_string_value(json_object_get(index, "digest")));
+	return oci_add_root(archive, oci_index(entries));
 }
 
 static void on_index_loaded(const struct engine_answer *answer, void *userdata)

@@ -9,6 +9,8 @@
 #include <zlib.h>
 #include <zstd.h>
 
+#include "agentd/image/oci.h"
+
 #define MANIFEST "manifest.json"
 #define FILES_MAX (4 * COPY_LAYERS_MAX)
 #define SLICE_BYTES 4096	       /* of input, which gives at most 4 MB */
@@ -19,6 +21,9 @@
 #define HEX_DIGITS (2 * SHA256_DIGEST_LENGTH)
 #define ALGORITHM "sha256:"
 #define INDEX_ENTRIES_MAX 32
+#define TYPE_MANIFEST "application/vnd.docker.distribution.manifest.v2+json"
+#define TYPE_CONFIG "application/vnd.docker.container.image.v1+json"
+#define TYPE_LAYER "application/vnd.docker.image.rootfs.diff.tar"
 
 enum compression { COMPRESSION_UNKNOWN, COMPRESSION_NONE, COMPRESSION_GZIP, COMPRESSION_ZSTD };
 struct intake {
@@ -39,6 +44,7 @@ struct intake {
 	bool in_frame; /* its compressed data has not ended */
 	char *config, *error;
 	char **layers;
+	json_t *referred; /* the descriptors of the layers from intake_refer(), or NULL */
 };
 
 static bool refuse(struct intake *intake, const char *reason)
@@ -343,10 +349,58 @@ char *const *intake_layers(const struct intake *intake)
 	return intake->layers;
 }
 
+/* --- the end of the new archive */
+
+void intake_refer(struct intake *intake, const json_t *base, size_t count)
+{
+	intake->referred = json_array();
+	for (size_t i = 0; i < count; i++)
+		json_array_append(intake->referred,
+				  json_array_get(json_object_get(base, "layers"), i));
+}
+
+static json_t *describe_file(const struct intake *intake, const char *type, const char *digest)
+{
+	const struct intake_file *file = intake_find(intake, digest);
+
+	if (!file)
+		return json_null();
+	return json_pack("{s:s+, s:s, s:I}", "mediaType", type,
+			 streq(file->digest, digest) ? "" : ".gzip", "digest", file->digest, "size",
+			 (json_int_t)file->size);
+}
+
+/* The keys are in containerd's order, so an image gets the same id with and without references. */
+json_t *intake_describe(const struct intake *intake)
+{
+	json_t *layers = intake->referred ? json_copy(intake->referred) : json_array();
+
+	for (char **layer = intake->layers + json_array_size(layers); *layer; layer++)
+		json_array_append_new(layers, describe_file(intake, TYPE_LAYER, *layer));
+	return json_pack("{s:i, s:s, s:o, s:o}", "schemaVersion", 2, "mediaType", TYPE_MANIFEST,
+			 "config", describe_file(intake, TYPE_CONFIG, intake->config), "layers",
+			 layers);
+}
+
+static bool add_oci_manifest(struct intake *intake)
+{
+	_cleanup_(strbuf_clear) struct strbuf files = STRBUF_INIT;
+
+	free(oci_add_root(&files, intake_describe(intake)));
+	return write_at(intake, tar_padded(intake->size), files.text, files.size);
+}
+
+static bool add_docker_manifest(struct intake *intake)
+{
+	_cleanup_free_ char *manifest = layers_manifest(intake->config, intake->layers);
+
+	return begin_file(0, intake) && add_content(intake, manifest, strlen(manifest)) &&
+	       name_file(intake, MANIFEST);
+}
+
 const char *intake_finish(struct intake *intake, size_t implied)
 {
 	static const char end[2 * TAR_BLOCK];
-	_cleanup_free_ char *manifest = NULL;
 
 	if (intake->reader.left)
 		refuse(intake, "the archive with its lower layers is incomplete");
@@ -356,9 +410,7 @@ const char *intake_finish(struct intake *intake, size_t implied)
 				       "another method than gzip or zstd");
 	if (intake->error)
 		return NULL;
-	manifest = layers_manifest(intake->config, intake->layers);
-	if (begin_file(0, intake) && add_content(intake, manifest, strlen(manifest)) &&
-	    name_file(intake, MANIFEST) &&
+	if ((intake->referred ? add_oci_manifest(intake) : add_docker_manifest(intake)) &&
 	    write_at(intake, tar_padded(intake->size), end, sizeof(end)))
 		return intake->config;
 	return NULL;
@@ -402,6 +454,7 @@ void intake_free(struct intake *intake)
 	EVP_MD_CTX_free(intake->gzip_hash);
 	EVP_MD_CTX_free(intake->hash);
 	strv_free(intake->layers);
+	json_decref(intake->referred);
 	free(intake->config);
 	free(intake->error);
 	free(intake);

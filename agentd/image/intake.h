@@ -29,6 +29,12 @@ char *const *intake_layers(const struct intake *intake);
 const struct intake_file *intake_find(const struct intake *intake, const char *digest);
 /* Returns the OCI manifest for the result of intake_next() (a new reference), or NULL. */
 json_t *intake_manifest(const struct intake *intake);
+/* Lets the new archive refer to the lowest `count` layers of `base`, a manifest that containerd's
+ * store has with all its files. */
+void intake_refer(struct intake *intake, const json_t *base, size_t count);
+/* Returns the manifest that containerd's store usually gives the finished archive (a new
+ * reference). */
+json_t *intake_describe(const struct intake *intake);
 /* Ends the new archive, if it has all layers but the lowest `implied`. Returns the digest of the
  * configuration (borrowed), or NULL. */
 const char *intake_finish(struct intake *intake, size_t implied);

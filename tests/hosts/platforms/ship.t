@@ -84,6 +84,35 @@ for kind in containerd podman-4 classic docker; do
 	done
 done
 
+# Prints the bytes that agentd on m2 has written.
+written_bytes() {
+	inside m2 cat "/proc/$(inside m2 pgrep -ox agentd)/io" | field wchar:
+}
+
+project referring m2
+for _ in 1 2 3; do
+	change
+	echo "version $version" >"$app/code"
+	before=$(written_bytes)
+	should here on m2 deploy
+done
+written=$(($(written_bytes) - before))
+diag "agentd has written $written bytes"
+[ "$written" -gt 0 ] && [ "$written" -lt 1000000 ] || wrong "the base has 1 MB, and agentd has written $written bytes"
+should docker -H "unix://$lab/m2/run/docker.sock" image prune --all --force
+sed -i 's/\[m2\]/[m3]/' "$app/compose.yaml"
+should here on m2 deploy
+prints 'from machine m2'
+runs_change referring
+case_result "containerd's store gets only the changed layer, and the image is whole without its base"
+
+sed -i 's/"size":/&1/' "$lab/m2/state/agentd/uploaded"
+change
+should here on m2 deploy
+sent_change m2
+runs_change referring
+case_result 'damaged manifests of earlier uploads are not used'
+
 project shop m2
 echo '  worker: {<<: *web, image: "worker:1"}' >>"$app/compose.yaml"
 should here on m2 deploy
