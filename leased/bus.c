@@ -303,6 +303,8 @@ static bool leases_are_known(struct bus_call *call, const struct leased *leased)
 {
 	if (lease_watch_is_live(leased->watch))
 		return true;
+	if (reattachment_delays(leased->reattachment, call))
+		return false;
 	bus_call_failf(call, FAILURE_NO_QUORUM, NEXT_STATUS,
 		       "cannot read the leases: the store does not answer");
 	return false;

@@ -30,6 +30,7 @@ int leased_start(struct leased *leased)
 {
 	int r = failpoint_start(leased);
 
+	leased->reattachment = reattachment_new(leased->daemon);
 	if (r >= 0)
 		r = leased_follow(leased);
 	return r < 0 ? r : leased_serve(leased);
@@ -43,6 +44,7 @@ void leased_free(struct leased *leased)
 		execution_free(LIST_FIRST(&leased->executions));
 	attachings_free(leased);
 	breakings_free(leased);
+	reattachment_free(leased->reattachment);
 	policy_writes_free(leased);
 	sealings_free(leased);
 	for (size_t i = 0; i < leased->n_ended; i++)

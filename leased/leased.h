@@ -25,6 +25,7 @@ struct execution;
 struct attaching;
 struct breaking;
 struct policy_write;
+struct reattachment;
 struct sealing;
 
 struct leased {
@@ -37,6 +38,7 @@ struct leased {
 	struct indexer *indexer;       /* of the deploy records; NULL until a check needs it */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
 	struct map members; /* set of the ids of the machines that take part in deploys */
+	struct reattachment *reattachment;
 	/* Clients on other machines that are following deploys, oldest first. */
 	struct reader *readers;
 	size_t n_readers;
@@ -73,6 +75,12 @@ int64_t leased_generation(const struct leased *leased);
 /* Registers the endpoints. Returns 0, or a negative errno after logging the reason. */
 int leased_serve(struct leased *leased);
 void breakings_free(struct leased *leased);
+
+/* --- reattachment.c */
+struct reattachment *reattachment_new(const struct daemon *daemon);
+/* Returns whether the bus has just returned. If so, the call is served again a moment later. */
+bool reattachment_delays(struct reattachment *reattachment, struct bus_call *call);
+void reattachment_free(struct reattachment *reattachment);
 
 /* --- policy.c: writes policies, pauses and the trusted proxies */
 void policy_serve(struct bus_call *call, void *request, void *userdata);

@@ -172,6 +172,11 @@ static void lease_view(void)
 	ok(has(&log_lines, "5 lease of namespace else broken by bob\n"), "by anybody");
 	ask("lease.show", "{'namespace':'else'}");
 	like(answer, "\"quiet_ms\":0,\"free_in_ms\":0}", "then it is free at once");
+	fake_connection(false);
+	fake_connection(true);
+	ask("lease.show", "{'namespace':'else'}");
+	pass(0.2);
+	like(answer, "\"state\":\"free\"", "it is shown directly after a restart of the bus");
 	fault("KV_PLOYZ_LEASES", NULL, STORE_SILENT, -1);
 	fault(LEASE, NULL, STORE_SILENT, -1);
 	ask("lease.break", "{'namespace':'shop'}");
@@ -182,6 +187,12 @@ static void lease_view(void)
 	like(answer, "cannot read the leases: the store does not answer", "nor listed");
 	ask("lease.show", "{'namespace':'shop'}");
 	like(answer, "NO_QUORUM", "nor shown");
+	fake_connection(false);
+	fake_connection(true);
+	ask("lease.show", "{'namespace':'shop'}");
+	ok(!answer, "after a restart of the bus, the answer waits for the store");
+	pass(3.2);
+	like(answer, "NO_QUORUM", "but only for 3 s");
 	store_mute = false;
 	ask("lease.break", "{'namespace':'shop'}");
 }
