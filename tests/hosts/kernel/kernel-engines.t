@@ -38,9 +38,10 @@ make_disk() {
 guest_root=$(lab_root m1)
 make_disk >"$work/out" 2>&1 || bail "cannot make the disk: $(cat "$work/out")"
 # tests/hosts/kernel/kernel.t gives the reasons for the emulation and for no_timer_check. With -icount, the guest's clock
-# counts its instructions, so that a slow or busy host causes no timeout in it.
+# counts its instructions, so that a slow or busy host causes no timeout in it. For the same reason, qemu has a limit
+# of processor time.
 speed='mitigations=off init_on_alloc=0'
-start "$work/qemu.log" timeout 2700 qemu-system-x86_64 -accel tcg -icount 0 -m 1536 -nic none -display none -no-reboot \
+start "$work/qemu.log" prlimit --cpu=2700 qemu-system-x86_64 -accel tcg -icount 0 -m 1536 -nic none -display none -no-reboot \
 	-uuid 00000000-0000-4000-8000-00000000000a -kernel "$lab_tree"/boot/vmlinuz-* -initrd "$lab_tree"/boot/initrd.img-* \
 	-drive "file=$lab/disk,format=raw,if=virtio,cache=unsafe" -serial "file:$work/console" -serial "file:$work/results" \
 	-append "root=/dev/vda rw console=ttyS0 panic=-1 no_timer_check $speed systemd.firstboot=off systemd.unit=guest.service"
