@@ -15,7 +15,6 @@
 #define UPLOAD_COPIES 3
 #define UNPACK_BYTES ((size_t)128 << 10) /* for each turn of the loop */
 #define LOADED_NAME "Loaded image: "
-#define BASE_MISSING "the image with its lower layers is not available"
 
 struct load {
 	struct client *client;
@@ -124,17 +123,24 @@ static void name_rewritten(struct load *load)
 	give_name(load, load->id ?: load->config);
 }
 
-/* The engine accepts references to missing files, so the base must have existed until now. */
-static void on_base_found(_unused_ const struct engine_answer *answer,
-			  const struct image_seen *seen, void *userdata)
+static void on_base_checked(const struct engine_answer *answer, void *userdata)
 {
 	struct load *load = userdata;
 
-	load->lookup = NULL;
-	if (seen && streq(seen->digest, load->base))
+	load->request = NULL;
+	if (engine_ok(answer))
 		name_rewritten(load);
 	else
-		fail(load, FAILURE_STALE, NEXT_REPEAT, BASE_MISSING);
+		fail(load, FAILURE_STALE, NEXT_REPEAT, answer->message);
+}
+
+/* The engine accepts references to missing files, so the base must have existed until now. */
+static void check_base(struct load *load)
+{
+	_cleanup_free_ char *path = xasprintf("/images/%s/json", load->base);
+
+	engine_ask(load->client->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_base_checked,
+		   load, &load->request);
 }
 
 static void on_loaded(const struct engine_answer *answer, void *userdata)
@@ -149,8 +155,7 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 	else if (error)
 		fail(load, FAILURE_ENGINE, NEXT_STATUS, error);
 	else if (load->refers)
-		load->lookup = image_lookup(load->client->agentd, NULL, load->base, ENGINE_USEC,
-					    on_base_found, load);
+		check_base(load);
 	else if (load->config)
 		name_rewritten(load);
 	else if (loaded && !strchr(load->name, '@') && !image_is_id(load->name))
@@ -226,7 +231,8 @@ static void on_bases(void *userdata)
 	_cleanup_free_ char *path = NULL;
 
 	if (!base) {
-		fail(load, FAILURE_STALE, NEXT_REPEAT, BASE_MISSING);
+		fail(load, FAILURE_STALE, NEXT_REPEAT,
+		     "the image with its lower layers is not available");
 	} else if (bases_are_implied(engine) || refer_to_base(load, shared)) {
 		finish_archive(load, shared);
 	} else {

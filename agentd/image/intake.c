@@ -370,7 +370,7 @@ static json_t *describe_file(const struct intake *intake, const char *type, cons
 			 (json_int_t)file->size);
 }
 
-/* The keys are in containerd's order, so an image gets the same id with and without references. */
+/* The keys are in containerd's order, because the digest of this text is the image's id. */
 json_t *intake_describe(const struct intake *intake)
 {
 	json_t *layers = intake->referred ? json_copy(intake->referred) : json_array();
