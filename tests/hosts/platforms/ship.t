@@ -84,34 +84,34 @@ for kind in containerd podman-4 classic docker; do
 	done
 done
 
-# Prints the bytes that agentd on m2 has written.
-written_bytes() {
-	inside m2 cat "/proc/$(inside m2 pgrep -ox agentd)/io" | field wchar:
+m2_docker() {
+	docker -H "unix://$lab/m2/run/docker.sock" "$@"
+}
+# deploys_change EXPORTS: the engine of m2 must export that many images for the upload.
+deploys_change() {
+	since=$(date +%s.%N)
+	change
+	should here on m2 deploy
+	sent_change m2
+	exports=$(m2_docker events --since "$since" --until "$(date +%s.%N)" --filter event=save | wc -l)
+	[ "$exports" = "$1" ] || wrong "the engine has exported $exports images, not $1"
 }
 
 project referring m2
-for _ in 1 2 3; do
-	change
-	echo "version $version" >"$app/code"
-	before=$(written_bytes)
-	should here on m2 deploy
-done
-written=$(($(written_bytes) - before))
-diag "agentd has written $written bytes"
-[ "$written" -gt 0 ] && [ "$written" -lt 1000000 ] || wrong "the base has 1 MB, and agentd has written $written bytes"
-should docker -H "unix://$lab/m2/run/docker.sock" image prune --all --force
+should here on m2 deploy
+deploys_change 1
+sed -i 's/"size":/&1/' "$lab/m2/state/agentd/uploaded"
+deploys_change 1
+case_result "containerd's store exports a base whose manifest is unknown or damaged"
+
+deploys_change 0
+should m2_docker image prune --all --force
 sed -i 's/\[m2\]/[m3]/' "$app/compose.yaml"
 should here on m2 deploy
-prints 'from machine m2'
+prints 'web/0 ready on m3'
+! grep '^sent ' "$work/output" || wrong 'the image is not copied from m2'
 runs_change referring
-case_result "containerd's store gets only the changed layer, and the image is whole without its base"
-
-sed -i 's/"size":/&1/' "$lab/m2/state/agentd/uploaded"
-change
-should here on m2 deploy
-sent_change m2
-runs_change referring
-case_result 'damaged manifests of earlier uploads are not used'
+case_result 'the next upload refers to the files of its base, and is whole without that image'
 
 project shop m2
 echo '  worker: {<<: *web, image: "worker:1"}' >>"$app/compose.yaml"
