@@ -28,7 +28,7 @@ ctl() { # ctl MACHINE VERB…: runs the ployzctl that is installed on the machin
 }
 
 # released_ctl MACHINE VERB…: the same after a release has changed its operators. A release can report such a change just
-# before it restarts its bus, so the command is repeated while the bus refuses the connection.
+# before it restarts its bus, so the command is repeated while it cannot connect.
 released_ctl() {
 	within 30 reaches_bus "$@"
 	echo "$out$err"
@@ -36,7 +36,7 @@ released_ctl() {
 }
 reaches_bus() {
 	run ctl "$@"
-	! echo "$err" | grep -q '^ployzctl: cannot connect to the bus .*Connection refused'
+	! echo "$err" | grep -q '^ployzctl: cannot connect to the bus at '
 }
 
 put() { # put MACHINE FILE: writes standard input to the file /root/FILE.
