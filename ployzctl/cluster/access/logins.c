@@ -3,6 +3,7 @@
 #include "ployzctl/core/context.h"
 
 #define APPLY_USEC (12 * 1000000ULL) /* includes the restart of a bus */
+#define APPLY_MAX_USEC (60 * 1000000ULL)
 #define STATUS_USEC (2 * 1000000ULL)
 #define PAUSE_USEC 100000ULL
 
@@ -48,16 +49,28 @@ static void ask_machines(struct ployzctl *ctl, const char *subject, char ***mach
 	}
 }
 
+/* A slow restart of the session's own bus is awaited, because the next command needs that bus. */
+static void extend_wait(bool connected, void *userdata)
+{
+	uint64_t *end_usec = userdata;
+
+	*end_usec = connected ? boot_now_usec() + APPLY_USEC : UINT64_MAX;
+}
+
 /* Returns a phrase for the machines that have not confirmed the entry, or NULL. The loss of the
  * connection is not reported, because a bus may have to restart. */
 static char *await_buses(struct ployzctl *ctl, const struct keyring *keyring, const char *subject)
 {
 	_cleanup_(strv_freep) char **machines = members_by_feature(keyring, true);
-	const uint64_t end_usec = boot_now_usec() + APPLY_USEC;
+	const uint64_t last_usec = boot_now_usec() + APPLY_MAX_USEC;
+	uint64_t end_usec = boot_now_usec() + APPLY_USEC;
 
 	log_set_level(LOG_ERR);
-	while (machines && boot_now_usec() < end_usec && await_pause(ctl, PAUSE_USEC) == 0)
+	bus_watch_state(ctl->bus, extend_wait, &end_usec);
+	while (machines && boot_now_usec() < MIN2(end_usec, last_usec) &&
+	       await_pause(ctl, PAUSE_USEC) == 0)
 		ask_machines(ctl, subject, &machines);
+	bus_unwatch_state(ctl->bus, &end_usec);
 	log_set_level(LOG_WARNING);
 	return machines ? machines_phrase(machines) : NULL;
 }
