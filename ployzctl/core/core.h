@@ -10,6 +10,7 @@
 #include <assert.h>
 
 #include "lib/codec/document.h"
+#include "lib/model/rules/support.h"
 #include "lib/ployz.h"
 #include "ployzctl/core/await.h"
 #include "ployzctl/core/syntax/syntax.h"
@@ -86,7 +87,9 @@ struct ployzctl {
 	const char *machine; /* id of the machine that receives the requests */
 	const char *local;   /* machine that hosts the bus server; defaults to `machine` */
 	struct names names;
-	sd_event *loop; /* set by session_open */
+	struct support support; /* the members' last answers about their features */
+	uint64_t support_usec;	/* the time of these answers, on the boot-time clock */
+	sd_event *loop;		/* set by session_open */
 	struct bus *bus;
 	struct quotes *quotes;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */

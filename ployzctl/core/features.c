@@ -3,7 +3,6 @@
  * Every daemon is asked, because a machine may have been downgraded, or may still run some daemons
  * of the previous package. A daemon that does not answer is judged by its machine's facts, so a
  * machine that is down does not block a feature that it supported. */
-#include "lib/model/rules/support.h"
 #include "ployzctl/core/core.h"
 
 /* A machine that has just failed delays a command this long. */
@@ -14,18 +13,11 @@
 
 static const char *const daemons[] = { DAEMON_NAMES };
 
-/* The last answers of the members. */
-static struct {
-	char *machine; /* of the session that has asked */
-	uint64_t usec; /* boot-time clock */
-	struct support support;
-} last;
-
 static bool passes_with_last_answers(const struct ployzctl *ctl, const struct pairs *needs)
 {
-	return last.machine && streq(last.machine, ctl->machine) && !ctl->ended &&
-	       boot_now_usec() - last.usec < REUSE_USEC &&
-	       support_check(&last.support, needs, NULL) == 0;
+	return ctl->support.n_reports && !ctl->ended &&
+	       boot_now_usec() - ctl->support_usec < REUSE_USEC &&
+	       support_check(&ctl->support, needs, NULL) == 0;
 }
 
 static int check_members(struct ployzctl *ctl, const struct pairs *needs, struct failure *failure)
@@ -44,17 +36,15 @@ static int check_members(struct ployzctl *ctl, const struct pairs *needs, struct
 			answers_ask_status(ctl, &answers, i->key, daemons[j], STATUS_USEC);
 	if (await_answers(ctl, &answers) < 0)
 		return -EINTR;
-	support_clear(&last.support);
-	free(last.machine);
-	last.machine = xstrdup(ctl->machine);
-	last.usec = boot_now_usec();
+	support_clear(&ctl->support);
+	ctl->support_usec = boot_now_usec();
 	for (size_t i = 0; i < answers.count; i++) {
 		const struct machine_answer *answer = &answers.items[i];
 
-		support_add_status(&last.support, answer->machine, answer->status,
+		support_add_status(&ctl->support, answer->machine, answer->status,
 				   keyring_features(&keyring, answer->machine));
 	}
-	support_check(&last.support, needs, failure);
+	support_check(&ctl->support, needs, failure);
 	return failure_is_set(failure) ? -EREMOTEIO : 0;
 }
 

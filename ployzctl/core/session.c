@@ -435,6 +435,7 @@ void session_close(struct ployzctl *ctl)
 	quotes_end(ctl);
 	next_use_logs(NULL);
 	names_clear(&ctl->names);
+	support_clear(&ctl->support);
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);
 	tunnel_free(steal(ctl->tunnel));
