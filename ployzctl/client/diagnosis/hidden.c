@@ -101,6 +101,44 @@ static bool lacks_source(const struct status *status, enum problem_source source
 	}
 }
 
+static bool has_open_deploy(const struct status *status, const char *ns)
+{
+	const struct snapshot_head *at = snapshot_head(status->snapshot, ns);
+
+	return at && at->head->open;
+}
+
+static bool is_listed_during_deploy(const struct status *status, const char *instance)
+{
+	for (size_t i = 0; i < status->workload.n_responses; i++) {
+		const struct agent_listed *listed = status->workload.responses[i].listed;
+
+		for (size_t j = 0; listed && j < listed->n_instances; j++)
+			if (streq(listed->instances[j].id, instance))
+				return has_open_deploy(status, listed->instances[j].ns);
+	}
+	return false;
+}
+
+/* The checks for these kinds skip a namespace that a deploy is changing. */
+static bool is_skipped_for_deploy(const struct status *status, const struct problem *problem)
+{
+	_cleanup_free_ char *ns = problem_part(problem, "NAMESPACE");
+
+	switch (problem_kind_of(problem)) {
+	case PROBLEM_VOLUME_BEHIND:
+	case PROBLEM_STANDBY_MISSING:
+	case PROBLEM_STANDBY_UNREACHABLE:
+	case PROBLEM_STANDBY_UNRELATED:
+	case PROBLEM_STANDBY_LACKS_IMAGE:
+		return has_open_deploy(status, ns);
+	case PROBLEM_INSTANCE_UNCOMMITTED:
+		return is_listed_during_deploy(status, problem->object);
+	default:
+		return false;
+	}
+}
+
 bool status_hides(const struct problem *problem, const void *userdata)
 {
 	const struct status *status = userdata;
@@ -119,6 +157,8 @@ bool status_hides(const struct problem *problem, const void *userdata)
 		return is_silent(status, problem->machine, problem->daemon);
 	if (!problem->object || streq(problem->object, "*"))
 		return lacks_source(status, source);
+	if (is_skipped_for_deploy(status, problem))
+		return true;
 	switch (source) {
 	case FOUND_IN_DAEMON:
 		return machine ? is_silent(status, machine, daemon) : lacks_source(status, source);

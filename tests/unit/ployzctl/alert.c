@@ -310,6 +310,46 @@ static void test_hidden(void)
 	}
 }
 
+static void test_hidden_by_deploy(void)
+{
+	static const struct {
+		const char *kind, *object;
+		bool hidden;
+	} rows[] = {
+		{ "standby-missing", "shop/data", true },
+		{ "standby-missing", "other/data", false },
+		{ "standby-unreachable", "shop/data/m2", true },
+		{ "standby-unrelated", "shop/data/m2", true },
+		{ "standby-lacks-image", "shop/db/m2", true },
+		{ "volume-behind", "shop/data/m2", true },
+		{ "volume-lost", "shop/data", false },
+		{ "instance-uncommitted", "i1", true },
+		{ "instance-uncommitted", "removed", false },
+	};
+	struct open_deploy deploy = { 0 };
+	struct head head = { .ns = (char *)"shop" };
+	struct snapshot snapshot = { .heads = &(struct snapshot_head){ .head = &head },
+				     .n_heads = 1 };
+	struct instance instance = { .id = (char *)"i1", .ns = head.ns };
+	struct agent_listed listed = { .instances = &instance, .n_instances = 1 };
+	const struct status status = {
+		.snapshot = &snapshot,
+		.workload = { .responses = &(struct response){ .listed = &listed },
+			      .n_responses = 1 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const struct problem problem = { .kind = (char *)rows[i].kind,
+						 .object = (char *)rows[i].object };
+
+		head.open = &deploy;
+		ok(status_hides(&problem, &status) == rows[i].hidden,
+		   "%s %s during a deploy of shop", rows[i].kind, rows[i].object);
+		head.open = NULL;
+		ok(!status_hides(&problem, &status), "  it can end after the deploy");
+	}
+}
+
 /* --- formats */
 
 #define BREAK "\xe2\x80\x8b"
@@ -423,6 +463,7 @@ int main(void)
 	test_limits();
 	test_causes();
 	test_hidden();
+	test_hidden_by_deploy();
 	test_formats();
 	test_urls();
 	test_protection();
