@@ -193,7 +193,8 @@ action_install() {
 		when_unlocked logged dpkg --remove --force-remove-reinstreq ployz || apt_fail
 		when_unlocked logged dpkg --force-confold --configure --pending || apt_fail
 	fi
-	set -- install --no-remove "$work"/packages/*.deb "$@"
+	# lego and restic are only recommended, and the images of some providers turn such packages off.
+	set -- install --install-recommends --no-remove "$work"/packages/*.deb "$@"
 	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
 	installed=true
 	when_unlocked install_once "$@" || installed=false

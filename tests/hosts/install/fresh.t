@@ -79,6 +79,7 @@ server m1 12
 put_behind_nat m1
 server m2 13
 server m3 testing
+echo 'APT::Install-Recommends "false";' >"$(lab_root m2)/etc/apt/apt.conf.d/99provider"
 account m1 admin NOPASSWD:ALL
 account m2 root
 account m3 admin NOPASSWD:ALL
@@ -160,6 +161,7 @@ for machine in $MEMBERS; do
 	ok "  and has waited for apt on $machine" on "$machine" test -e /run/apt-waited
 done
 like "$err" '^admin@m1: another program is using apt; waiting' '  which it says'
+ok '  and installs lego although apt leaves recommended packages out' on m2 lego --version
 ok_or_bail 'acme set' counted acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca ca.pem
 ok_or_bail 'deploy' counted deploy -f compose.yaml
 is "$(status_from 10.9.0.1 /)" 200 'HTTPS answers' && lab_count commands "$(wc -l <"$work/commands")"
