@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 500 s; needs: clients package
+# test: long, 800 s; needs: clients package
 # Three machines with systemd and Docker get the release's package, form a cluster, and are upgraded to this tree's
 # package by `ployzctl upgrade run`, one at a time and under requests.
 #

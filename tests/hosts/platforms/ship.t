@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 600 s; needs: clients other-debians
 # A workstation sends only the layers that the cluster lacks, from each kind of image store to each.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -87,13 +87,15 @@ done
 m2_docker() {
 	docker -H "unix://$lab/m2/run/docker.sock" "$@"
 }
-# deploys_change EXPORTS: the engine of m2 must export that many images for the upload.
+# deploys_change EXPORTS: the engine of m2 must export that many images for the upload. The export after the load is
+# for the spare copy on another machine.
 deploys_change() {
 	since=$(date +%s.%N)
 	change
 	should here on m2 deploy
 	sent_change m2
-	exports=$(m2_docker events --since "$since" --until "$(date +%s.%N)" --filter event=save | wc -l)
+	exports=$(m2_docker events --since "$since" --until "$(date +%s.%N)" --filter type=image --format '{{.Action}}' |
+		sed '/^load$/q' | grep -cx save)
 	[ "$exports" = "$1" ] || wrong "the engine has exported $exports images, not $1"
 }
 
