@@ -143,7 +143,7 @@ static bool judge(struct scrub *scrub, enum streams_id id)
 		repair_note_recount(meshd, id, own->findings > 0);
 	else if (own->findings)
 		repair_mark(meshd, streams_rows[id].name, meshd->machine);
-	return false;
+	return own->unanswered && !own->findings;
 }
 
 static bool may_run(const struct meshd *meshd)
@@ -193,7 +193,7 @@ static void on_counted(void *userdata)
 		own->scrub = scrub;
 		own->sequence = replicas_sequence(own_answer(scrub), name);
 		own->messages = replicas_state(own_answer(scrub), name, "messages");
-		own->unreadable = false;
+		own->unreadable = own->unanswered = false;
 		if (own->judged || (repair_is_replicated(meshd) && !streq(leader, meshd->machine)))
 			continue;
 		own->recount = recount_start(meshd, id, on_recounted, own);

@@ -229,12 +229,20 @@ static void take_suspects(struct audits *audits, const struct suspects *polled)
 		retry(audits);
 }
 
+/* Returns when the stream's leader was elected, or NULL; nats-server 2.10 does not state that. A
+ * store can restart and be elected again between two polls. */
+static const char *elected_at(const struct polled_stream *stream)
+{
+	return json_string_value(json_object_get(stream->cluster, "leader_since"));
+}
+
 /* Whether a stream or its mirror may be read from other files than at the previous poll. */
 static bool has_changed(const struct poll *before, const struct poll *poll, enum streams_id id)
 {
 	const struct polled_stream *was = &before->store[id], *is = &poll->store[id];
 
 	return was->result != POLL_PRESENT || !streq(was->leader, is->leader) ||
+	       !streq(elected_at(was), elected_at(is)) ||
 	       (before->mirrors[id].attached && !poll->mirrors[id].attached);
 }
 
