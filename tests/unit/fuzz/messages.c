@@ -85,13 +85,25 @@ static void take(const struct codec_schema *schema, const json_t *json, enum cod
 	codec_destroy(schema, object);
 }
 
+static void holds_default_object(const struct codec_schema *schema)
+{
+	void *object = codec_new(schema);
+
+	holds_object(schema, object);
+	codec_destroy(schema, object);
+}
+
 /* An optional struct with a required field would be encoded, but not decoded again. */
 static void take_empty_objects(void)
 {
 	_cleanup_json_ json_t *empty = json_object();
 
-	for (size_t i = 0; i < n_schemas; i++)
+	for (size_t i = 0; i < n_schemas; i++) {
 		take(schemas[i], empty, CODEC_LENIENT);
+		for (const struct codec_field *field = schemas[i]->fields; field->key; field++)
+			if (field->type == CODEC_STRUCT && !(field->flags & CODEC_REQUIRED))
+				holds_default_object(field->schema);
+	}
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
