@@ -249,6 +249,9 @@ void observe_peers(struct mesh *mesh);
 bool observe_device(struct mesh *mesh, const struct wireguard_device *actual);
 /* Copies the endpoints that are being tried into the wanted device state. */
 void observe_endpoints(struct mesh *mesh, struct wireguard_device *wanted);
+/* Whether WireGuard can send a packet to the machine. A machine that is still joining has no
+ * endpoint. */
+bool contact_has_endpoint(const struct mesh *mesh, const struct contact *contact);
 /* Answers meshd.peers. */
 void peers_serve(struct bus_call *call, void *request, void *userdata);
 /* Answers meshd.endpoint. */

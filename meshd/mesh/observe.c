@@ -163,7 +163,7 @@ static void probe_path(struct mesh *mesh, struct contact *contact, uint64_t now)
 		echo_send(mesh->echo, &contact->overlay, now, size);
 }
 
-static bool has_endpoint(const struct mesh *mesh, const struct contact *contact)
+bool contact_has_endpoint(const struct mesh *mesh, const struct contact *contact)
 {
 	const struct mesh_peer *peer = NULL;
 
@@ -185,7 +185,7 @@ static void tick(void *userdata)
 		if (reach_lost(&contact->reach, now, late))
 			now_unreachable(mesh, contact);
 		probe_path(mesh, contact, now);
-		if (!reach_due(&contact->reach, now) || !has_endpoint(mesh, contact))
+		if (!reach_due(&contact->reach, now) || !contact_has_endpoint(mesh, contact))
 			continue;
 		contact->reach.asked = now;
 		echo_send(mesh->echo, &contact->overlay, now, 0);

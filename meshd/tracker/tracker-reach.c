@@ -11,6 +11,9 @@ bool tracker_reaches(const struct tracker *tracker, const char *machine)
 	const struct mesh *mesh = tracker->meshd->mesh;
 	const struct contact *contact = mesh ? map_get(&mesh->contacts, machine) : NULL;
 
-	return streq(machine, tracker->meshd->machine) ||
-	       (contact && (contact->reach.reachable || !contact->reach.known));
+	if (!contact)
+		return streq(machine, tracker->meshd->machine);
+	if (contact->reach.known)
+		return contact->reach.reachable;
+	return contact_has_endpoint(mesh, contact);
 }

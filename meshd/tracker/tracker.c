@@ -321,8 +321,7 @@ static void exchange(struct tracker *tracker)
 	tracker->syncing = batch_new(tracker->meshd, on_synced, tracker);
 	for (size_t i = 0; peers && i < peers->n_peers; i++) {
 		const struct mesh_peer *peer = &peers->peers[i];
-		/* A machine that is still joining has no endpoint. */
-		const bool is_next = i == turn % peers->n_peers && peer->endpoint;
+		const bool is_next = i == turn % peers->n_peers;
 
 		if ((peer->seat || is_next || map_get(&tracker->objections, peer->machine)) &&
 		    tracker_reaches(tracker, peer->machine))

@@ -90,7 +90,8 @@ void tracker_check(const struct tracker *tracker, struct problem_list *list);
 
 /* --- tracker-reach.c */
 
-/* Whether `machine` is the local machine or answers echo probes. */
+/* Whether `machine` is the local machine or answers echo probes. Until a machine has had time to
+ * answer, it counts as reachable if it has an endpoint. */
 bool tracker_reaches(const struct tracker *tracker, const char *machine);
 
 /* --- objections.c: the objections of other machines to the store */
