@@ -169,8 +169,36 @@ static void test_verdicts(void)
 	}
 }
 
+static bool requests_audit(const char *elected_before, const char *elected_now)
+{
+	_cleanup_json_ json_t *was = json_pack("{s:s*}", "leader_since", elected_before);
+	_cleanup_json_ json_t *is = json_pack("{s:s*}", "leader_since", elected_now);
+	struct poll before = { 0 }, poll = { 0 };
+	struct meshd meshd = { .poll = &poll,
+			       .verdict.state = STORE_UNREACHABLE,
+			       .audits.due = UINT64_MAX };
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		before.store[i] = poll.store[i] = (struct polled_stream){ .result = POLL_PRESENT,
+									  .leader = (char *)"m1",
+									  .cluster = was };
+	poll.store[STREAMS_LEASES].cluster = is;
+	audits_polled(&meshd, &before);
+	return meshd.audits.due != UINT64_MAX;
+}
+
+static void test_elections(void)
+{
+	ok(requests_audit("2026-01-01T10:00:00Z", "2026-01-01T10:00:04Z"),
+	   "a store that was elected again between two polls is audited");
+	ok(!requests_audit("2026-01-01T10:00:00Z", "2026-01-01T10:00:00Z"),
+	   "a store that has stayed the leader is not");
+	ok(!requests_audit(NULL, NULL), "nor one that does not state its election");
+}
+
 int main(void)
 {
+	test_elections();
 	test_readings();
 	test_holes();
 	test_answers();
