@@ -108,6 +108,20 @@ static bool has_open_deploy(const struct status *status, const char *ns)
 	return at && at->head->open;
 }
 
+static bool has_any_open_deploy(const struct status *status)
+{
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		if (status->snapshot->heads[i].head->open)
+			return true;
+	return false;
+}
+
+/* The entry that counts the further problems of a kind names no object. */
+static bool is_unnamed(const struct problem *problem)
+{
+	return !problem->object || streq(problem->object, "*");
+}
+
 static bool is_listed_during_deploy(const struct status *status, const char *instance)
 {
 	for (size_t i = 0; i < status->workload.n_responses; i++) {
@@ -131,12 +145,14 @@ static bool is_skipped_for_deploy(const struct status *status, const struct prob
 	case PROBLEM_STANDBY_UNREACHABLE:
 	case PROBLEM_STANDBY_UNRELATED:
 	case PROBLEM_STANDBY_LACKS_IMAGE:
-		return has_open_deploy(status, ns);
 	case PROBLEM_INSTANCE_UNCOMMITTED:
-		return is_listed_during_deploy(status, problem->object);
+		break;
 	default:
 		return false;
 	}
+	if (is_unnamed(problem))
+		return has_any_open_deploy(status);
+	return ns ? has_open_deploy(status, ns) : is_listed_during_deploy(status, problem->object);
 }
 
 bool status_hides(const struct problem *problem, const void *userdata)
@@ -155,10 +171,10 @@ bool status_hides(const struct problem *problem, const void *userdata)
 		return true;
 	if (problem->machine)
 		return is_silent(status, problem->machine, problem->daemon);
-	if (!problem->object || streq(problem->object, "*"))
-		return lacks_source(status, source);
 	if (is_skipped_for_deploy(status, problem))
 		return true;
+	if (is_unnamed(problem))
+		return lacks_source(status, source);
 	switch (source) {
 	case FOUND_IN_DAEMON:
 		return machine ? is_silent(status, machine, daemon) : lacks_source(status, source);

@@ -325,6 +325,9 @@ static void test_hidden_by_deploy(void)
 		{ "volume-lost", "shop/data", false },
 		{ "instance-uncommitted", "i1", true },
 		{ "instance-uncommitted", "removed", false },
+		{ "instance-uncommitted", "*", true },
+		{ "standby-missing", "*", true },
+		{ "volume-lost", "*", false },
 	};
 	struct open_deploy deploy = { 0 };
 	struct head head = { .ns = (char *)"shop" };
