@@ -4,7 +4,6 @@
 
 /* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2
-/* HAProxy accepts 64 words in a line. */
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 {

@@ -5,8 +5,8 @@
  */
 #include "routed/haproxy.h"
 
-#define NETWORKS_PER_LINE 32
-#define PROXIES_MAX 8 /* in front of the gateway; behind more, the visitor is unknown */
+#define NETWORKS_PER_LINE 32 /* HAProxy accepts 64 words in a line */
+#define PROXIES_MAX 8	     /* in front of the gateway; behind more, the visitor is unknown */
 #define RULE "\thttp-request "
 #define SET_UNKNOWN RULE "set-var(txn.visitor) str(unknown) if "
 
