@@ -172,4 +172,19 @@ run ctl restore "$work/backup" --key "$work/backup.key" --yes
 exits 0 'a backup is restored on a new machine'
 ok 'with its certificates' within 60 serves_serial "$(address m1):443" shop.localhost "$old"
 is "$(ctl cert ca)" "$(cat "$work/ca.pem")" 'and its CA'
+
+# --- a head that cannot be decoded may have routes that use an earlier key
+. tests/lib/records.sh
+key_count() {
+	bus_as certd last PLOYZ_SECRETS ployz.v1.secret.sealed._tls.key | jq '.versions | length'
+}
+has_applied() { # has_applied SEQUENCE
+	bus_as operator request ployz.v1.m1.certd.status '{}' | jq -e ".ok.log.applied.intent >= $1"
+}
+must ctl cert rotate --yes
+broken=$(bus_as leased append ployz.v1.intent.namespace.broken '{"revision":"one"}' any)
+within 30 has_applied "$broken" || bail "certd has not read the head: $broken"
+keys=$(key_count)
+must ctl cert rotate --yes
+is "$(key_count)" $((keys + 1)) 'a rotation keeps every key while a head cannot be decoded'
 done_testing

@@ -27,4 +27,15 @@ unlike "$("$bus" "$bus_url" last PLOYZ_STATUS ployz.v1.status.deploy.shop.held)"
 rm "$PLOYZ_FAILPOINT/shop.open"
 ok 'and commits' within 30 ended m1 held done
 
+# --- an entry of the namespace that cannot be decoded
+
+: >"$PLOYZ_FAILPOINT/pay.open"
+ask_deploy m1 unread ok:1 pay >"$work/out"
+within 30 grep -q 'deploy unread: failpoint: waiting before phase open' "$work/leased-m1.log" || bail 'it is not held'
+must "$bus" "$bus_url" append "$HEAD.pay" '{"revision":"one"}' any
+like "$(record m2 unread)" "cannot resolve the outcome of deploy unread: entry [0-9]+ on $HEAD.pay cannot be decoded" \
+	'an entry that cannot be decoded leaves the outcome unknown'
+unlike "$("$bus" "$bus_url" last PLOYZ_STATUS ployz.v1.status.deploy.pay.unread)" '"phase":"failed"' \
+	'and that deploy is not recorded as failed'
+
 done_testing

@@ -123,4 +123,12 @@ must ctl restart stage
 is "$(paused stage/report)" true '  also beyond the next deploy'
 must ctl rollback stage --to 3
 is "$(paused stage/report)" false '  but not the job of the later namespace'
+
+echo '# a head that cannot be decoded'
+has_undecodable_job() {
+	ctl schedule run broken/report 2>&1 | grep 'it may be in an entry that cannot be decoded'
+}
+like "$(ctl schedule run broken/report 2>&1)" 'it does not exist' 'a job without a namespace does not exist'
+must as leased append ployz.v1.intent.namespace.broken '{"revision":"one"}' any
+ok 'the job of such a head is unknown' within 30 has_undecodable_job
 done_testing
