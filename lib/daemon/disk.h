@@ -4,9 +4,6 @@
 
 #include "lib/base/mem.h"
 
-/* Ends a daemon's STATUS= if disks that are nearly full are its only problems. */
-#define DISK_STATUS_WORKING " (the daemon still works)"
-
 /* The blocks that are reserved for root count as neither used nor free, as in df(1). */
 struct disk {
 	uint64_t used_bytes, free_bytes;

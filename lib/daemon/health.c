@@ -4,7 +4,6 @@
 #include <systemd/sd-daemon.h>
 
 #include "lib/base/clock.h"
-#include "lib/daemon/disk.h"
 #include "lib/daemon/libraries.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
@@ -21,34 +20,22 @@ struct health {
 	struct problem_list files; /* cached results of the checks that need system calls */
 	struct failure bus;
 	char *activity;
-	char *notified; /* the last STATUS= that was sent */
+	char *notified; /* the last notification that was sent */
 	struct timer *poll, *start;
 	unsigned polls, start_checks;
 	uint64_t started_usec; /* CLOCK_BOOTTIME */
 	int64_t offset_usec;   /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last check */
 };
 
-/* Returns NULL if there is no problem. */
-static char *status_of(const struct problem_list *list)
-{
-	_cleanup_free_ char *text = problem_list_status(list);
-
-	for (size_t i = 0; i < list->n_problems; i++)
-		if (!list->problems[i].advisory || !list->problems[i].device)
-			return steal(text);
-	return text ? xasprintf("%s" DISK_STATUS_WORKING, text) : NULL;
-}
-
 /* A failed notification is sent again after the next check. */
 static void notify(struct health *health)
 {
-	_cleanup_free_ char *problems = status_of(&health->list);
-	const char *status = problems ? problems : health->activity;
+	_cleanup_free_ char *text = problem_list_notification(&health->list, health->activity);
 
-	if (streq(status, health->notified) || sd_notifyf(false, "STATUS=%s", status) < 0)
+	if (streq(text, health->notified) || sd_notify(false, text) < 0)
 		return;
 	free(health->notified);
-	health->notified = xstrdup(status);
+	health->notified = steal(text);
 }
 
 static void log_changes(const struct problem_list *before, const struct problem_list *now)

@@ -87,6 +87,15 @@ void older_text_problem(struct problem_list *list, const char *text)
 		    step_of(separator ? separator + strlen("; ") : NULL), "%s", what);
 }
 
+const char *older_text_status(const char *status)
+{
+	static const char prefix[] = "problem: ";
+
+	if (!status || !str_starts(status, prefix) || strstr(status, " (the daemon still works)"))
+		return "";
+	return status + strlen(prefix);
+}
+
 /* --- plans */
 
 /* Returns "A,B" if the text begins with "volumes A, B ", "A" for "volume A ", or else NULL. */

@@ -24,6 +24,8 @@ char *older_text_units(const char *logs, const char *text);
 void older_text_complete(struct problem *problem);
 /* Adds the problem that the text `WHAT; NEXT STEP` describes. */
 void older_text_problem(struct problem_list *list, const char *text);
+/* Returns what PROBLEM_VARIABLE would be beside this STATUS= (borrowed), which may be NULL. */
+const char *older_text_status(const char *status);
 /* Adds the fields of the warnings, if the plan has only their texts. */
 void older_text_warnings(struct plan *plan);
 /* Whether a refusal without the field `complete` names the operation. */

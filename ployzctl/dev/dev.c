@@ -235,9 +235,9 @@ static void on_borrowing(void *userdata)
  * on behalf of the machine's init process, which is the process that the lab supervises. */
 static void notify_lab(const struct problem_list *problems)
 {
-	_cleanup_free_ char *status = problem_list_status(problems);
+	_cleanup_free_ char *text = problem_list_notification(problems, "running");
 
-	sd_pid_notifyf(getppid(), 0, "STATUS=%s\nREADY=1", status ? status : "running");
+	sd_pid_notifyf(getppid(), 0, "%s\nREADY=1", text);
 }
 
 static void announce(struct dev *dev)

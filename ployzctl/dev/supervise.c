@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/daemon/disk.h"
+#include "ployzctl/core/older.h"
 
 #define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
@@ -43,6 +43,7 @@ struct child {
 	int probe;	     /* socket of the pending connection attempt, or -1 */
 	struct strbuf text;  /* incomplete last line of output */
 	char *status;	     /* last STATUS= notification */
+	char *problems;	     /* last value of PROBLEM_VARIABLE, which precedes STATUS= */
 	char *last;	     /* last complete line of output */
 	struct timer *timer; /* triggers the next probe, the restart or SIGKILL */
 	uint64_t started_usec;
@@ -289,6 +290,7 @@ static void start(struct child *child)
 	child->state = STARTING;
 	child->started_usec = boot_now_usec();
 	free(steal(child->status));
+	free(steal(child->problems));
 	if (child->spec.prepare)
 		child->spec.prepare(child->spec.name, child->supervise->userdata);
 	r = spawn(child);
@@ -575,12 +577,12 @@ void supervise_problems(const struct supervise *supervise, struct problem_list *
 {
 	for (size_t i = 0; i < supervise->n_children; i++) {
 		const struct child *child = supervise->children[i];
+		const char *problems =
+			child->problems ? child->problems : older_text_status(child->status);
 
-		if (child->status && str_starts(child->status, PROBLEM_STATUS) &&
-		    !strstr(child->status, DISK_STATUS_WORKING))
+		if (*problems)
 			problem_add(list, PROBLEM_UNKNOWN, OBJECT_OF(child->spec.name), NEXT_NONE,
-				    "%s: %s", child->spec.name,
-				    child->status + strlen(PROBLEM_STATUS));
+				    "%s: %s", child->spec.name, problems);
 	}
 }
 
@@ -588,7 +590,10 @@ void supervise_problems(const struct supervise *supervise, struct problem_list *
 
 static void take_notification(struct child *child, const char *line)
 {
-	if (str_starts(line, "STATUS=")) {
+	if (str_starts(line, PROBLEM_VARIABLE)) {
+		free(child->problems);
+		child->problems = xstrdup(line + strlen(PROBLEM_VARIABLE));
+	} else if (str_starts(line, "STATUS=")) {
 		free(child->status);
 		child->status = xstrdup(line + 7);
 		if (child->supervise->ops->status)
@@ -677,6 +682,7 @@ static void child_free(struct child *child)
 	free(child->spec.input);
 	free(child->spec.output);
 	free(child->status);
+	free(child->problems);
 	free(child->last);
 	free(child);
 }

@@ -83,7 +83,7 @@ void supervise_signal(const struct supervise *supervise, const char *name, int s
  * …), dnsd". If there are none, lists the children that have not been started yet. The caller owns
  * the result. */
 char *supervise_waiting(const struct supervise *supervise);
-/* Adds the problems that children report in STATUS=, prefixed with the child's name. */
+/* Adds the problems that children have notified, prefixed with the child's name. */
 void supervise_problems(const struct supervise *supervise, struct problem_list *list);
 
 /* Returns the restart delay in microseconds after `exits` consecutive exits: 0 at first, then 100

@@ -5,7 +5,7 @@
 
 #include "lib/base/str.h"
 
-#define STATUS_MAX_BYTES 2000 /* systemd drops notifications larger than 4 KiB */
+#define STATUS_MAX_BYTES 1900 /* a notification has the line twice; systemd accepts 4 KiB */
 
 static const struct {
 	enum problem_source source;
@@ -233,16 +233,37 @@ void problem_list_date(struct problem_list *list, const struct problem_list *bef
 	}
 }
 
-char *problem_list_status(const struct problem_list *list)
+/* Returns NULL if the list is empty. */
+static char *line_of(const struct problem_list *list)
 {
 	_cleanup_(strbuf_clear) struct strbuf line = STRBUF_INIT;
 
 	for (size_t i = 0; i < list->n_problems && line.size < STATUS_MAX_BYTES; i++) {
 		_cleanup_free_ char *text = problem_text(&list->problems[i]);
 
-		strbuf_printf(&line, "%s%s", i ? " | " : PROBLEM_STATUS, text);
+		strbuf_printf(&line, "%s%s", i ? " | " : "", text);
 	}
 	return line.size ? str_cut(line.text, STATUS_MAX_BYTES) : NULL;
+}
+
+static bool has_only_filling_disks(const struct problem_list *list)
+{
+	for (size_t i = 0; i < list->n_problems; i++)
+		if (!list->problems[i].advisory || !list->problems[i].device)
+			return false;
+	return true;
+}
+
+char *problem_list_notification(const struct problem_list *list, const char *activity)
+{
+	_cleanup_free_ char *line = line_of(list);
+
+	if (!line)
+		return xasprintf(PROBLEM_VARIABLE "\nSTATUS=%s", activity);
+	if (has_only_filling_disks(list))
+		return xasprintf(PROBLEM_VARIABLE "\nSTATUS=problem: %s (the daemon still works)",
+				 line);
+	return xasprintf(PROBLEM_VARIABLE "%s\nSTATUS=problem: %s", line, line);
 }
 
 void problem_list_clear(struct problem_list *list)

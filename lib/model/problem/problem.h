@@ -5,8 +5,9 @@
 #include "lib/codec/codec.h"
 #include "lib/model/problem/next.h"
 
-/* Prefix of STATUS= while the daemon has a problem. */
-#define PROBLEM_STATUS "problem: "
+/* The variable of a notification from which `ployzctl dev` takes a child's problems. It is empty
+ * while the child works. systemd ignores it. */
+#define PROBLEM_VARIABLE "X_PLOYZ_PROBLEMS="
 
 enum problem_kind {
 #define PROBLEM_KIND(id, source, name, object) PROBLEM_##id,
@@ -116,8 +117,9 @@ void problem_list_extend(struct problem_list *list, const struct problem_list *m
  * the problem is new. */
 void problem_list_date(struct problem_list *list, const struct problem_list *before,
 		       uint64_t now_usec);
-/* Returns one line for STATUS=, owned by the caller, or NULL if the list is empty. */
-char *problem_list_status(const struct problem_list *list);
+/* Returns PROBLEM_VARIABLE and STATUS= for sd_notify(3), owned by the caller. The status is
+ * `activity` if the list is empty. */
+char *problem_list_notification(const struct problem_list *list, const char *activity);
 void problem_list_clear(struct problem_list *list);
 
 #endif

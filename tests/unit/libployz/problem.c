@@ -4,13 +4,15 @@
 #include "tests/tap.h"
 
 #define SECONDS 1000000ull
+#define LINE "disk full; free space; then retry | engine\\u000aREADY=1 \xef\xbf\xbd"
 
 static void test_list(void)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { 0 };
-	_cleanup_free_ char *status = NULL, *cut = NULL;
+	_cleanup_free_ char *none = NULL, *status = NULL, *cut = NULL;
 
-	is(problem_list_status(&list), NULL, "no problem, no status");
+	none = problem_list_notification(&list, "running");
+	is(none, "X_PLOYZ_PROBLEMS=\nSTATUS=running", "no problem, no status");
 	problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"),
 		    next_step_new("free space; then retry"), "disk full");
 	problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"), next_step_new("wait"), "disk full");
@@ -18,12 +20,26 @@ static void test_list(void)
 		    "engine\nREADY=1 \xff");
 	is_int((long long)list.n_problems, 2, "a problem is listed once");
 	is(list.problems[0].next, "free space; then retry", "with its first next step");
-	status = problem_list_status(&list);
-	is(status, "problem: disk full; free space; then retry | engine\\u000aREADY=1 \xef\xbf\xbd",
+	status = problem_list_notification(&list, "running");
+	is(status, "X_PLOYZ_PROBLEMS=" LINE "\nSTATUS=problem: " LINE,
 	   "the status is one line of valid text");
 	problem_add(&list, PROBLEM_MESH_BROKEN, NULL, NEXT_NONE, "%9000s", "long");
-	cut = problem_list_status(&list);
+	cut = problem_list_notification(&list, "running");
 	ok(strlen(cut) < 4000, "which fits into a notification");
+}
+
+static void test_filling_disk(void)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { 0 };
+	struct problem *problem =
+		problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"), NEXT_NONE, "91 %% are used");
+	_cleanup_free_ char *text = NULL;
+
+	problem->advisory = true;
+	problem->device = xstrdup("8:1");
+	text = problem_list_notification(&list, "running");
+	is(text, "X_PLOYZ_PROBLEMS=\nSTATUS=problem: 91 % are used (the daemon still works)",
+	   "a disk that is nearly full does not delay the start of `ployzctl dev`");
 }
 
 static void test_fields(void)
@@ -120,6 +136,7 @@ static void test_clock(void)
 int main(void)
 {
 	test_list();
+	test_filling_disk();
 	test_fields();
 	test_units();
 	test_dates();

@@ -211,6 +211,28 @@ static void test_order(void)
 	run_free(&run);
 }
 
+/* `variables` is a notification as a string of Perl. */
+static void test_problems(const char *variables, const char *expected, const char *name)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { 0 };
+	_cleanup_free_ char *script =
+		xasprintf("socket S, AF_UNIX, SOCK_DGRAM, 0; send S, qq(%s\\nREADY=1), 0, "
+			  "pack_sockaddr_un($ENV{NOTIFY_SOCKET}); sleep 60",
+			  variables);
+	struct run run;
+
+	run_new(&run);
+	add(&run, "first", script, SUPERVISE_NOTIFY, NULL);
+	supervise_start(run.supervise);
+	while (!run.ready && !run.failed && sd_event_run(run.loop, UINT64_MAX) >= 0)
+		continue;
+	supervise_problems(run.supervise, &list);
+	is(list.n_problems ? list.problems[0].what : run.failed, expected, name);
+	supervise_stop(run.supervise, NULL);
+	sd_event_loop(run.loop);
+	run_free(&run);
+}
+
 static void test_failed(void)
 {
 	struct run run;
@@ -392,6 +414,11 @@ int main(void)
 	test_environment(NULL, "first: given by the supervisor\n");
 	test_environment("by the operator", "first: given by the operator\n");
 	test_log();
+	test_problems("X_PLOYZ_PROBLEMS=no port\\nSTATUS=any words", "first: no port",
+		      "the problems are those of the variable");
+	test_problems("X_PLOYZ_PROBLEMS=\\nSTATUS=problem: no port", NULL, "also if it is empty");
+	test_problems("STATUS=problem: no port", "first: no port",
+		      "a released daemon has them in its status");
 	test_failed();
 	test_again();
 	test_off();
