@@ -62,7 +62,8 @@ writers_end() {
 	rm "$work/writing"
 	gaps=
 	for writer in $writing; do
-		within 60 grep -q '^lost ' "$work/writer-$writer" || bench_fail "$writer cannot read its entries"
+		within 60 grep -q '^lost ' "$work/writer-$writer" ||
+			bench_fail "$writer cannot read its $(grep -c '^acked ' "$work/writer-$writer") entries: $(tail -n 3 "$work/writer-$writer")"
 		acked=$((acked + $(grep -c '^acked ' "$work/writer-$writer")))
 		lost=$((lost + $(field lost <"$work/writer-$writer")))
 		gaps="$gaps${gaps:+ }$(awk '$1 == "acked" { if (last) print $3 - last; last = $3 }' "$work/writer-$writer" | percentile 100)"

@@ -6,6 +6,8 @@
  * It writes to PREFIX-0, PREFIX-1, … for as long as FILE exists, and prints:
  *
  *   acked SENT ACKNOWLEDGED   for each entry, in ms of the boot-time clock
+ *   read COUNT                after each entry that it has read back
+ *   unread REASON             after each failed attempt at that
  *   lost COUNT                acknowledged entries that the store lacks at the end */
 #include <stdio.h>
 #include <unistd.h>
@@ -58,6 +60,10 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 
 	w->read += !failure;
 	w->lost += !failure && !entry;
+	if (failure)
+		printf("unread %s\n", failure->message);
+	else
+		printf("read %zu\n", w->read);
 	timer_arm(w->timer, failure ? CAS_REPEAT_USEC : 0);
 }
 
