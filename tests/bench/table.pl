@@ -161,12 +161,12 @@ scale | the daemons' CPU time for each of these replicas | | that in a small nam
 plan | the memory of placerd, with {machines} machines | {mb} MB | at most 64 MB | mb / 64 | at most 1
 volume-memory | the memory for the copy of {files} files | {bytes_per_file} bytes a file | at most 300 bytes | bytes_per_file / 300 | at most 1
 
-= Beside the release 250c49b4
+= Beside the release 18f5ea86
 release | the gateway's CPU time for a request, on the route of a host | | that release | host_cpu | at most {host_cpu_limit}
 release | the same on the route of a path | | that release | path_cpu | at most {path_cpu_limit}
-release | the memory of the idle daemons, without timerd | | that release | daemons_kb | at most {daemons_kb_limit}
+release | the memory of the idle daemons | | that release | daemons_kb | at most {daemons_kb_limit}
 release | the memory of the idle nats-servers | | that release | nats_kb | at most {nats_kb_limit}
-release | the CPU use of the idle daemons, without timerd | | that release | daemons_cpu | at most {daemons_cpu_limit}
+release | the CPU use of the idle daemons | | that release | daemons_cpu | at most {daemons_cpu_limit}
 release | the CPU use of the idle nats-servers | | that release | nats_cpu | at most {nats_cpu_limit}
 release | the time of the first pass of a move | | that release | first_pass_ms | at most {first_pass_ms_limit}
 release | the pause of changes while one store becomes three | | that release | three_stores_ms | at most {three_stores_ms_limit}
