@@ -27,7 +27,9 @@ mirrors_are_current() {
 	for current_stream in $MIRRORED; do
 		entries m1 "$current_stream" >"$work/stored" || return
 		for member in $members; do
-			entries "$member" "$current_stream" "$(id_of "$member")" | cmp -s - "$work/stored" || return
+			entries "$member" "$current_stream" "$(id_of "$member")" | diff - "$work/stored" && continue
+			echo "the mirror of $current_stream on $member (<) differs from the store (>)"
+			return 1
 		done
 	done
 }

@@ -53,8 +53,12 @@ run_rounds() {
 		before=$(count pattern)
 		left_s=$((end_s - $(uptime_s)))
 		tests/contain $((MINUTES * 60 + PREDICTIONS * PREDICTION_S + OVERTIME_S)) \
-			tests/soak/histories/round $((SEED + before)) "$left_s" </dev/null &
-		wait $! || { harness_failed "a round has ended with exit code $?" && return; }
+			tests/soak/histories/round $((SEED + before)) "$left_s" >"$work/results" 2>&1 </dev/null &
+		wait $!
+		code=$?
+		# The checks of a round are indented, because they are not in this test's plan.
+		sed 's/^/    /' "$work/results"
+		[ "$code" = 0 ] || { harness_failed "a round has ended with exit code $code" && return; }
 		[ "$(count pattern)" -gt "$before" ] || { harness_failed 'a round has run no pattern' && return; }
 		! is_over || return
 	done
