@@ -118,8 +118,11 @@ ssh_disconnect
 logs_in 1 'a command logs in if the connection has ended'
 logs_in 0 'the next one uses its connection'
 is "$(stat -c %a "$sockets")" 700 'whose socket is private'
-# shellcheck disable=SC2046 # a list of pids
-kill -STOP $(child_of "$first" sshd) $(child_of "$first" sshd-session)
+# With the OpenSSH of Debian 13, a child of the session's process has the connection.
+for session in $(child_of "$first" sshd) $(child_of "$first" sshd-session); do
+	# shellcheck disable=SC2046 # a list of pids
+	kill -STOP "$session" $(child_of "$session" sshd-session)
+done
 logs_in 1 'a connection that has become silent is replaced'
 logs_in 0 'by one that is kept'
 touch -d '6 minutes ago' "$sockets"/*
