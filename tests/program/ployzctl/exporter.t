@@ -9,14 +9,16 @@ serve() { # serve ADDRESS
 	start "$work/exporter.log" ployzctl --dir "$work/none" metrics --listen "$1:$port"
 	within 30 listens "127.0.0.1:$port" || bail "$(cat "$work/exporter.log")"
 }
-status_for() { # status_for HEADER PATH
-	curl -s --noproxy '*' -o /dev/null -w '%{http_code}' -H "$1" "http://127.0.0.1:$port$2"
+status_for() { # status_for HEADER PATH [OPTION]
+	curl -s --noproxy '*' -o /dev/null -w '%{http_code}' -H "$1" ${3:+"$3"} "http://127.0.0.1:$port$2"
 }
 
 serve 127.0.0.1
-for host in "127.0.0.1:$port" 127.0.0.1 127.1.2.3:1 localhost "LocalHost:$port" localhost. '[::1]' "[::1]:$port" ''; do
+for host in "127.0.0.1:$port" 127.0.0.1 127.1.2.3:1 localhost "LocalHost:$port" localhost. '[::1]' "[::1]:$port"; do
 	is "$(status_for "Host:$host" /other)" 404 "served: '$host'"
 done
+# Only HTTP/1.0 permits a request without a host; the libmicrohttpd of Debian 13 enforces that.
+is "$(status_for Host: /other --http1.0)" 404 "served: ''"
 for host in rebound.example "rebound.example:$port" localhost.example 127.0.0.1.example 'localhost rebound.example' 192.0.2.1 '[' localhost:x; do
 	is "$(status_for "Host: $host" /metrics)" 403 "refused: $host"
 done
