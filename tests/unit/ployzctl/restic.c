@@ -25,10 +25,12 @@ static int imitate_restic(const char *bytes)
 static void test_limit(void)
 {
 	struct ployzctl ctl = { 0 };
+	/* Under qemu-user, executing this link itself would start the emulator. */
+	_cleanup_free_ char *program = realpath("/proc/self/exe", NULL);
 	const struct repository repository = { .ctl = &ctl,
 					       .recovery =
 						       &(struct recovery){ .repository = "/none" },
-					       .program = "/proc/self/exe" };
+					       .program = program };
 
 	is_int(session_loop(&ctl), 0, "the loop starts");
 	is_int(restic_run(&repository, (const char *const[]){ "cat", "65536", NULL }, LIMIT_USEC,
