@@ -24,6 +24,7 @@ struct writer {
 	struct timer *timer;
 	struct cas *cas;
 	size_t acked, read, lost;
+	bool in_doubt; /* the previous attempt at this subject may have been stored */
 };
 
 static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
@@ -31,11 +32,13 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 {
 	struct writer *w = userdata;
 
-	if (outcome != CAS_DONE && outcome != CAS_UNKNOWN)
+	if (outcome != CAS_DONE && outcome != CAS_UNKNOWN &&
+	    !(outcome == CAS_CONFLICT && w->in_doubt))
 		errx(1, "%s", failure ? failure->message : "another writer uses the prefix");
 	cas_free(steal(w->cas));
 	timer_arm(w->timer, w->pause_usec);
-	if (outcome == CAS_UNKNOWN)
+	w->in_doubt = outcome == CAS_UNKNOWN;
+	if (w->in_doubt)
 		return;
 	printf("acked %llu %llu\n", w->sent_ms, (unsigned long long)boot_now_usec() / 1000);
 	w->acked++;
