@@ -15,7 +15,7 @@ lab_start() {
 	start_patience=60 start "$work/lab.log" "${lab_program-ployzctl}" dev --machines "$@" ${lab_store---keep-store} --dir "$lab"
 	lab_pid=$started
 	within 90 lab_is_up
-	says '^ready in' || bail "the machines are not ready: $(tail -n 30 "$work/lab.log")"
+	says '^ready in' || bail "the machines are not ready: $(grep -v ' stopping$' "$work/lab.log" | tail -n 60)"
 }
 lab_is_up() {
 	gone "$lab_pid" || says '^ready in'
