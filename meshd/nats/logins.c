@@ -95,6 +95,9 @@ void logins_judged(struct logins *logins)
 	logins->tag = login_list_tag(logins->wanted);
 	logins->sequence = logins->settled;
 	logins->settled = 0;
+	/* A restored log is shorter, so the sequence of the old one would confirm any entry. */
+	if (logins->applied > logins->sequence)
+		logins->applied = 0;
 	/* The earlier request must not take effect after this list has been confirmed. */
 	if (logins->requested_usec && !streq(before, logins->tag)) {
 		logins->requested_usec = 0;

@@ -57,11 +57,11 @@ static void extend_wait(bool connected, void *userdata)
 	*end_usec = connected ? boot_now_usec() + APPLY_USEC : UINT64_MAX;
 }
 
-/* Returns a phrase for the machines that have not confirmed the entry, or NULL. The loss of the
- * connection is not reported, because a bus may have to restart. */
-static char *await_buses(struct ployzctl *ctl, const struct keyring *keyring, const char *subject)
+/* Takes ownership of `asked`. Returns a phrase for those machines that have not confirmed the
+ * entry, or NULL. The loss of the connection is not reported, because a bus may have to restart. */
+static char *await_buses(struct ployzctl *ctl, char **asked, const char *subject)
 {
-	_cleanup_(strv_freep) char **machines = members_by_feature(keyring, true);
+	_cleanup_(strv_freep) char **machines = asked;
 	const uint64_t last_usec = boot_now_usec() + APPLY_MAX_USEC;
 	uint64_t end_usec = boot_now_usec() + APPLY_USEC;
 
@@ -83,12 +83,31 @@ void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, 
 	fflush(stdout);
 	/* An operator who gives itself another key is disconnected. */
 	if (!streq(name, ctl->context.operator_))
-		late = await_buses(ctl, keyring, subject);
+		late = await_buses(ctl, members_by_feature(keyring, true), subject);
 	if (late)
 		terminal_line(stderr,
 			      "warning: the change is not confirmed on %s, where operator %s keeps "
 			      "its earlier access until it is; run `ployzctl doctor`",
 			      late, name);
+}
+
+void logins_await_restored(struct ployzctl *ctl)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *subject = subject_filter(SUBJECT_OPERATOR), *late = NULL;
+	const bool is_read = await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) >= 0;
+	char **machines = NULL;
+
+	if (is_read && !has_feature(&keyring, ctl->machine))
+		return;
+	strv_push(&machines, xstrdup(ctl->machine));
+	late = await_buses(ctl, machines, subject);
+	if (late)
+		terminal_line(stderr,
+			      "warning: the bus of %s has not confirmed the restored operators; "
+			      "run `ployzctl doctor`",
+			      late);
 }
 
 /* --- operator rotate */
@@ -173,8 +192,10 @@ int verb_operator_rotate(struct ployzctl *ctl, _unused_ const struct command *co
 			 &(struct password_change){ .machines = machines }, CHANGE_USEC, &change,
 			 &failure) < 0)
 		return await_report(ctl, &failure);
-	late = sign_in_with_key(ctl, &failure) < 0 ? machines_phrase(machines)
-						   : await_buses(ctl, &keyring, subject);
+	if (sign_in_with_key(ctl, &failure) < 0)
+		late = machines_phrase(machines);
+	else
+		late = await_buses(ctl, members_by_feature(&keyring, true), subject);
 	if (late)
 		return session_refuse(
 			FAILURE_UNKNOWN,

@@ -1,6 +1,7 @@
 /* `ployzctl restore`: uploads a backup to meshd and has meshd create a store from it. */
 #include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/cluster/access/access.h"
 #include "ployzctl/cluster/store/store.h"
 
 struct restore_options {
@@ -242,12 +243,14 @@ static int run(struct restore *restore, bool yes)
 	/* The task requests a new plan, because the old store may have come back during the
 	 * upload. */
 	code = quorum_task_run(&task);
-	if (code == EXIT_DONE)
-		terminal_line(stderr, "backup restored; deploy %s, then make a new backup",
-			      restore->new_machine
-				      ? "each namespace again"
-				      : "each namespace that has changed since the backup");
-	return code;
+	if (code != EXIT_DONE)
+		return code;
+	/* The bus may restart for the backup's operators, and would refuse the next command. */
+	logins_await_restored(restore->ctl);
+	terminal_line(stderr, "backup restored; deploy %s, then make a new backup",
+		      restore->new_machine ? "each namespace again"
+					   : "each namespace that has changed since the backup");
+	return EXIT_DONE;
 }
 
 static const struct config_row restore_rows[] = {

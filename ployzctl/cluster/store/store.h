@@ -1,6 +1,6 @@
 /* The verbs `quorum`, `recover`, `store`, `lease`, `backup` and `restore`: they manage the store.
  *
- * It may use core/, secrets/, diagnosis/, quorum/ and lib/. */
+ * It may use core/, secrets/, diagnosis/, quorum/, access/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_STORE_H
 #define PLOYZ_PLOYZCTL_STORE_H
 
