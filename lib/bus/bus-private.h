@@ -99,6 +99,7 @@ void bus_services_free(struct bus *bus);
 /* --- bus-deadline.c */
 
 #define HEADER_DEADLINE "Ployz-Deadline" /* the milliseconds that the sender will wait */
+#define HEADER_WAITING "Ployz-Waiting"	 /* the reply is no answer, but names what delays it */
 
 /* Adds HEADER_DEADLINE and returns its value, which the caller frees after sending it. Returns NULL
  * if `deadline` is NULL. */
@@ -129,32 +130,34 @@ char *sealer_open(struct sealer *sealer, struct bus_message *message);
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 
-/* --- bus-wait.c; except in bus_wait_extend(), `wait` may be NULL */
-
-#define HEADER_WAITING "Ployz-Waiting" /* the reply is no answer, but names what delays it */
-
-struct bus_wait;
-/* Returns NULL for a request without a deadline. */
-struct bus_wait *bus_wait_new(struct bus *bus, enum subject_id subject, const char *machine,
-			      const struct deadline *deadline);
-void bus_wait_free(struct bus_wait *wait);
-bool bus_wait_repeats(const struct bus_wait *wait);
-/* The result is borrowed, and NULL if `wait` is. */
-const struct deadline *bus_wait_deadline(const struct bus_wait *wait);
-/* Returns whether the answer is still to come. */
-bool bus_wait_take_reply(struct bus_wait *wait, const struct bus_message *reply);
-/* Call it when the request's timer has expired. Returns whether it has armed that timer again. */
-bool bus_wait_extend(struct bus_wait *wait, struct timer *timer);
-
 /* --- bus-request.c */
 
-/* Like bus_request() without headers. The request owns `wait`. */
-struct bus_request *bus_request_until(struct bus *bus, const char *subject, const char *text,
-				      uint64_t timeout_usec, struct bus_wait *wait, bus_reply_fn fn,
-				      void *userdata);
+/* Keeps a request open after its time limit. bus-wait.c provides the functions, because they send
+ * requests themselves. */
+struct bus_extension {
+	struct deadline deadline;
+	/* Returns whether the answer is still to come. */
+	bool (*take_reply)(struct bus_extension *extension, const struct bus_message *reply);
+	/* Is called when the request's timer has expired. Returns whether it has armed that timer
+	 * again. */
+	bool (*extend)(struct bus_extension *extension, struct timer *timer);
+	void (*destroy)(struct bus_extension *extension);
+};
+
+/* Like bus_request() without headers. The request owns `extension`, which may be NULL. */
+struct bus_request *bus_request_extended(struct bus *bus, const char *subject, const char *text,
+					 uint64_t timeout_usec, struct bus_extension *extension,
+					 bus_reply_fn fn, void *userdata);
 void bus_requests_on_reply(const struct bus_message *message, void *userdata);
 void bus_requests_fail(struct bus *bus);
 void bus_requests_cancel(struct bus *bus);
+
+/* --- bus-ask.c */
+
+/* Like bus_ask(). The request owns `extension`, which may be NULL. */
+void bus_ask_extended(struct bus *bus, enum subject_id subject, const char *machine,
+		      const void *request, uint64_t timeout_usec, struct bus_extension *extension,
+		      bus_answer_fn fn, void *userdata, struct bus_request **ret);
 
 /* --- bus-login.c */
 /* The result of one in 256 attempts with a key. The next attempt gets another nonce. */

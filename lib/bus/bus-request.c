@@ -28,7 +28,7 @@ struct bus_request {
 	uint64_t number;	      /* sequence number, in the order of sending */
 	int error; /* reported when the timer expires: -ETIMEDOUT or the send error */
 	struct timer *timer;
-	struct bus_wait *wait; /* NULL: it has no deadline */
+	struct bus_extension *extension; /* NULL: it has no deadline */
 	uint64_t timeout_usec, repeated_usec;
 	struct signed_message *signed_; /* NULL: not signed */
 	struct timer *resend;		/* NULL: the request is sent only once */
@@ -44,6 +44,24 @@ struct bus_request {
 	void *userdata;
 	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
 };
+
+static const struct deadline *deadline_of(const struct bus_request *request)
+{
+	return request->extension ? &request->extension->deadline : NULL;
+}
+
+static bool repeats_until_deadline(const struct bus_request *request)
+{
+	return request->extension && request->extension->deadline.idempotent;
+}
+
+static void end_extension(struct bus_request *request)
+{
+	struct bus_extension *extension = steal(request->extension);
+
+	if (extension)
+		extension->destroy(extension);
+}
 
 static void request_finish(struct bus_request *request, int error, const struct bus_message *reply)
 {
@@ -67,7 +85,7 @@ void bus_request_cancel(struct bus_request *request)
 	free(request->subject);
 	free(request->text);
 	signed_message_free(request->signed_);
-	bus_wait_free(request->wait);
+	end_extension(request);
 	if (request->destroy)
 		request->destroy(request->userdata);
 	free(request);
@@ -93,7 +111,7 @@ static int publish(const struct bus_request *request, const struct bus_headers *
 	if (request->signed_)
 		return signed_message_send(bus, request->signed_);
 	reply = xasprintf("%s.%s", bus->inbox, request->token);
-	deadline = bus_deadline_add_header(bus_wait_deadline(request->wait), &own);
+	deadline = bus_deadline_add_header(deadline_of(request), &own);
 	return bus_publish(bus, request->subject, reply, deadline ? &own : given, data, size);
 }
 
@@ -116,9 +134,10 @@ static void on_overdue(struct bus_request *request)
 {
 	const uint64_t now = boot_now_usec();
 
-	if (!request->wait || !bus_wait_extend(request->wait, request->timer)) {
+	if (!request->extension ||
+	    !request->extension->extend(request->extension, request->timer)) {
 		request_finish(request, -ETIMEDOUT, NULL);
-	} else if (bus_wait_repeats(request->wait) && !request->signed_ &&
+	} else if (repeats_until_deadline(request) && !request->signed_ &&
 		   now >= request->repeated_usec + MAX2(request->timeout_usec, REPEAT_USEC)) {
 		request->repeated_usec = now;
 		on_resend(request);
@@ -169,7 +188,9 @@ static void take_reply(struct bus_request *request, const struct bus_message *re
 
 	if (request->sent_usec)
 		distance_take(&request->bus->distance, &sample);
-	if (!bus_wait_take_reply(request->wait, reply) && !sample.challenged)
+	if (request->extension && request->extension->take_reply(request->extension, reply))
+		return;
+	if (!sample.challenged)
 		request_finish(request, 0, reply);
 }
 
@@ -251,14 +272,14 @@ void bus_requests_fail(struct bus *bus)
 	}
 }
 
-/* The waits end first, because each may own another request. */
+/* The extensions end first, because each may own another request. */
 void bus_requests_cancel(struct bus *bus)
 {
 	struct bus_request *request = NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++)
 		LIST_FOREACH (request, &bus->requests[i], link)
-			bus_wait_free(steal(request->wait));
+			end_extension(request);
 	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++)
 		while (!LIST_EMPTY(&bus->requests[i]))
 			bus_request_cancel(LIST_FIRST(&bus->requests[i]));
@@ -291,13 +312,13 @@ static void request_send(struct bus_request *request, const struct bus_headers *
 
 	if (!headers && bus->resends)
 		request->resend = timer_new(bus->loop, on_resend, request);
-	if (request->resend || bus_wait_repeats(request->wait)) {
+	if (request->resend || repeats_until_deadline(request)) {
 		request->text = xmemdup(data, size);
 		request->size = size;
 	}
 	if (!headers)
 		request->signed_ = signed_message_new(bus, request->subject, reply, data, size,
-						      bus_wait_deadline(request->wait));
+						      deadline_of(request));
 	r = publish(request, headers, data, size);
 	/* A failure to send is reported in the next loop iteration, never before the caller has its
 	 * handle. */
@@ -316,13 +337,13 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		*ret = request;
 }
 
-struct bus_request *bus_request_until(struct bus *bus, const char *subject, const char *text,
-				      uint64_t timeout_usec, struct bus_wait *wait, bus_reply_fn fn,
-				      void *userdata)
+struct bus_request *bus_request_extended(struct bus *bus, const char *subject, const char *text,
+					 uint64_t timeout_usec, struct bus_extension *extension,
+					 bus_reply_fn fn, void *userdata)
 {
 	struct bus_request *request = request_new(bus, subject, timeout_usec, fn, userdata);
 
-	request->wait = wait;
+	request->extension = extension;
 	request_send(request, NULL, text, strlen(text));
 	return request;
 }

@@ -7,8 +7,8 @@
 #define PHRASE_MAX_BYTES 200
 
 struct bus_wait {
+	struct bus_extension extension; /* first, for wait_of() */
 	struct bus *bus;
-	struct deadline deadline;
 	char *machine;
 	char *daemon; /* as a phrase; also the key in the bus's `exhausted` */
 	char **reported;
@@ -17,26 +17,15 @@ struct bus_wait {
 	struct timer *timer; /* of the request; borrowed */
 };
 
-struct bus_wait *bus_wait_new(struct bus *bus, enum subject_id subject, const char *machine,
-			      const struct deadline *deadline)
+static struct bus_wait *wait_of(struct bus_extension *extension)
 {
-	struct bus_wait *wait = NULL;
-
-	if (!deadline || !deadline->at_usec || !machine)
-		return NULL;
-	wait = xmalloc(sizeof(*wait));
-	*wait = (struct bus_wait){ .bus = bus,
-				   .deadline = *deadline,
-				   .machine = xstrdup(machine),
-				   .daemon = xasprintf("%s on machine %s", subjects[subject].owner,
-						       machine) };
-	return wait;
+	return (struct bus_wait *)extension;
 }
 
-void bus_wait_free(struct bus_wait *wait)
+static void destroy(struct bus_extension *extension)
 {
-	if (!wait)
-		return;
+	struct bus_wait *wait = wait_of(extension);
+
 	bus_request_cancel(wait->check);
 	free(wait->machine);
 	free(wait->daemon);
@@ -44,30 +33,19 @@ void bus_wait_free(struct bus_wait *wait)
 	free(wait);
 }
 
-bool bus_wait_repeats(const struct bus_wait *wait)
-{
-	return wait && wait->deadline.idempotent;
-}
-
-const struct deadline *bus_wait_deadline(const struct bus_wait *wait)
-{
-	return wait ? &wait->deadline : NULL;
-}
-
 static void report(struct bus_wait *wait, const char *what)
 {
-	if (!wait->deadline.waiting || strv_contains(wait->reported, what))
+	if (!wait->extension.deadline.waiting || strv_contains(wait->reported, what))
 		return;
 	strv_push(&wait->reported, xstrdup(what));
-	wait->deadline.waiting(what, wait->deadline.userdata);
+	wait->extension.deadline.waiting(what, wait->extension.deadline.userdata);
 }
 
-bool bus_wait_take_reply(struct bus_wait *wait, const struct bus_message *reply)
+static bool take_reply(struct bus_extension *extension, const struct bus_message *reply)
 {
+	struct bus_wait *wait = wait_of(extension);
 	_cleanup_free_ char *what = NULL;
 
-	if (!wait)
-		return false;
 	map_remove(&wait->bus->exhausted, wait->daemon);
 	if (!bus_header(reply, HEADER_WAITING))
 		return false;
@@ -99,10 +77,11 @@ static void on_peers(const struct failure *failure, void *list, void *userdata)
 		timer_arm(wait->timer, 0);
 }
 
-bool bus_wait_extend(struct bus_wait *wait, struct timer *timer)
+static bool extend(struct bus_extension *extension, struct timer *timer)
 {
+	struct bus_wait *wait = wait_of(extension);
 	struct bus *bus = wait->bus;
-	const struct overdue overdue = { wait->deadline.at_usec, boot_now_usec(), wait->echoes,
+	const struct overdue overdue = { extension->deadline.at_usec, boot_now_usec(), wait->echoes,
 					 map_get(&bus->exhausted, wait->daemon) != NULL };
 	const uint64_t usec = deadline_wait_usec(&overdue);
 	char *machines[] = { wait->machine, NULL };
@@ -121,4 +100,30 @@ bool bus_wait_extend(struct bus_wait *wait, struct timer *timer)
 			&(struct peers_request){ .machines = machines }, STEP_DEADLINE_USEC,
 			on_peers, wait, &wait->check);
 	return true;
+}
+
+/* Returns NULL for a request without a deadline. */
+static struct bus_extension *extension_new(struct bus *bus, enum subject_id subject,
+					   const char *machine, const struct deadline *deadline)
+{
+	struct bus_wait *wait = NULL;
+
+	if (!deadline || !deadline->at_usec || !machine)
+		return NULL;
+	wait = xmalloc(sizeof(*wait));
+	*wait = (struct bus_wait){
+		.extension = { *deadline, take_reply, extend, destroy },
+		.bus = bus,
+		.machine = xstrdup(machine),
+		.daemon = xasprintf("%s on machine %s", subjects[subject].owner, machine),
+	};
+	return &wait->extension;
+}
+
+void bus_ask_until(struct bus *bus, enum subject_id subject, const char *machine,
+		   const void *request, uint64_t timeout_usec, const struct deadline *deadline,
+		   bus_answer_fn fn, void *userdata, struct bus_request **ret)
+{
+	bus_ask_extended(bus, subject, machine, request, timeout_usec,
+			 extension_new(bus, subject, machine, deadline), fn, userdata, ret);
 }

@@ -65,11 +65,8 @@ END
 #   batch merges the notes in its answers into the tracker, so that no caller can forget to do so.
 # - agentd's `instance/control*.c`, `inheritance.c` and `writers.c`. They are one state machine: a transition sends a
 #   request to the engine, and the answer raises the next event.
-# - `lib/bus/bus-ask.c`, `bus-request.c` and `bus-wait.c`. An overdue request asks meshd whether its machine is
-#   reachable, and that question is a request too. It has no deadline, so the recursion ends there.
 cat >>"$work/table" <<'END'
 cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
-cycle lib/bus/ bus-ask.c bus-request.c bus-wait.c
 cycle meshd/tracker/ batch.c tracker.c
 END
 

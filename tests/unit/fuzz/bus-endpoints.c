@@ -4,7 +4,7 @@
  * Each step is selected by one byte: a request (as text, or made of the bytes that follow), the
  * answer of a call that was kept, a request to another daemon or to several, its answer.
  *
- * covers: lib/bus/bus-serve.c lib/bus/bus-ask.c lib/bus/subjects.c
+ * covers: lib/bus/bus-serve.c lib/bus/bus-ask.c lib/bus/bus-scatter.c lib/bus/subjects.c
  *
  * options: -max_len=512 -len_control=0 */
 #include <errno.h>

@@ -155,13 +155,14 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 }
 
 /* No meshd reports echoes, so every request ends at its time limit. */
-struct bus_request *bus_request_until(struct bus *bus, const char *subject, const char *text,
-				      uint64_t timeout_usec, struct bus_wait *wait, bus_reply_fn fn,
-				      void *userdata)
+struct bus_request *bus_request_extended(struct bus *bus, const char *subject, const char *text,
+					 uint64_t timeout_usec, struct bus_extension *extension,
+					 bus_reply_fn fn, void *userdata)
 {
 	struct bus_request *request = NULL;
 
-	bus_wait_free(wait);
+	if (extension)
+		extension->destroy(extension);
 	bus_request(bus, subject, NULL, text, strlen(text), timeout_usec, fn, userdata, &request);
 	return request;
 }
