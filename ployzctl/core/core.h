@@ -170,6 +170,10 @@ void session_close(struct ployzctl *ctl);
 
 /* --- session-report.c */
 
+/* Begins each error. It must not change, because a workstation of any version uses it to separate
+ * the error of `context serve` from the messages of ssh and sudo. */
+#define SESSION_ERROR_MARK "ployzctl: "
+
 /* Prints `message; hint` on stderr; returns the exit code. */
 int session_report(const struct failure *failure);
 /* Formats a failure and prints it as session_report does. `hint` may be NULL. */

@@ -50,8 +50,8 @@ static void print_clauses(char *const *clauses)
 
 static void print_failure(const char *path, const char *message, const char *hint)
 {
-	_cleanup_free_ char *line = xasprintf("ployzctl: %s%s%s%s%s", path, *path ? ": " : "",
-					      message, *hint ? "; " : "", hint);
+	_cleanup_free_ char *line = xasprintf(SESSION_ERROR_MARK "%s%s%s%s%s", path,
+					      *path ? ": " : "", message, *hint ? "; " : "", hint);
 	_cleanup_free_ char *text = terminal_text(line);
 	_cleanup_(strv_freep) char **clauses = NULL;
 	const size_t columns = fit_is_screen(stderr) ? fit_columns(stderr) : 0;
@@ -60,8 +60,9 @@ static void print_failure(const char *path, const char *message, const char *hin
 		terminal_verbatim(stderr, "%s", text);
 		return;
 	}
-	clauses = fit_clauses(text + strlen("ployzctl: "), columns - strlen("ployzctl: "));
-	terminal_print(stderr, "ployzctl: ");
+	clauses = fit_clauses(text + strlen(SESSION_ERROR_MARK),
+			      columns - strlen(SESSION_ERROR_MARK));
+	terminal_print(stderr, SESSION_ERROR_MARK);
 	print_clauses(clauses);
 }
 

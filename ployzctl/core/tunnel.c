@@ -17,7 +17,6 @@
 #define SERVE "ployzctl context serve"
 #define SERVE_AS_ROOT "sh -c '[ $(id -u) = 0 ] || set -- sudo -n; exec \"$@\" " SERVE "'"
 #define OPTIONS(...) ((const char *const[]){ __VA_ARGS__, NULL })
-#define ERROR_PREFIX "ployzctl: "
 
 void tunnel_free(struct tunnel *tunnel)
 {
@@ -242,7 +241,7 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 	_cleanup_free_ char *errors = ssh_errors(&tunnel->ssh);
 	_cleanup_free_ char *hint =
 		xasprintf("check that `ssh %s ployzctl version` logs in", tunnel->host);
-	const char *own = strstr(errors, ERROR_PREFIX);
+	const char *own = strstr(errors, SESSION_ERROR_MARK);
 
 	if (status == SHELL_NOT_FOUND)
 		return failure_set(failure, FAILURE_UNREACHABLE,
@@ -261,7 +260,8 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 				   : status == EXIT_NO_QUORUM ? FAILURE_NO_QUORUM
 				   : status == EXIT_UNKNOWN   ? FAILURE_UNKNOWN
 							      : FAILURE_UNREACHABLE,
-				   NULL, "on %s: %s", tunnel->host, own + strlen(ERROR_PREFIX));
+				   NULL, "on %s: %s", tunnel->host,
+				   own + strlen(SESSION_ERROR_MARK));
 	return failure_set(failure, FAILURE_UNREACHABLE, hint, "cannot reach %s: %s", tunnel->host,
 			   *errors ? errors : strerror(-error));
 }
