@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 1200 s; needs: kernel clients package
+# test: long, 1200 s; needs: kernel clients package; background: the guest's clock counts instructions
 # Boots Debian 13 with its own kernel in qemu, without a network, and prints the results of tests/hosts/kernel/kernel-guest.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

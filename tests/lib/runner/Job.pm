@@ -36,8 +36,8 @@ sub read_header {
 	@header{qw(suite seconds)} = $first =~ /^(gate|long|soak), ([1-9]\d*) s$/
 		or die "cannot read the header line of $file: it begins with '$first'; write `gate|long|soak, SECONDS s`\n";
 	for (@clauses) {
-		/^(needs|alone|uncontained): (.+)/
-			or die "cannot read the header line of $file: '$_' is unknown; write `needs: …`, `alone: …` or `uncontained: …`\n";
+		/^(needs|alone|background|uncontained): (.+)/
+			or die "cannot read the header line of $file: '$_' is unknown; tests/README.md lists the parts\n";
 		$header{$1} = $2;
 	}
 	return %header;

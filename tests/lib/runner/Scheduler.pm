@@ -16,6 +16,7 @@ my $CLUSTER_PLACES = 4;
 my $IDLE_MIN = 0.15;
 my $IDLE_PERIOD_S = 2;
 my $POLL_S = 0.05;
+my $NICE_MAX = 19;
 
 my $processors = 0 + `nproc`;
 my (%running, $stopped, @period, $were_idle);
@@ -35,14 +36,23 @@ sub measure_idleness {
 	@period = @ticks;
 }
 
+sub foreground { return grep { !$_->{is_lowered} } values %running }
+
 sub has_room {
-	my @jobs = (@_, values %running);
-	return 1 unless %running;
+	my @jobs = (@_, foreground);
+	return 1 unless foreground;
 	return 0 if any { $_->{alone} } @jobs;
 	return @jobs <= $ENV{JOBS} if $ENV{JOBS};
 
 	my $places = sum0(map { $_->{is_cluster} ? $CLUSTER_PLACES : 1 } @jobs) / $processors;
 	return $places <= ($were_idle ? $PLACES_MAX : $PLACES);
+}
+
+# The session is lowered too, because the kernel may share the processors among sessions first.
+sub lower_priority {
+	setpriority 0, 0, $NICE_MAX;
+	open my $session, '>', '/proc/self/autogroup' or return;
+	syswrite $session, $NICE_MAX;
 }
 
 # Each job has its own session, so that only the runner receives the terminal's ^C. Without `log`, the job shares the
@@ -52,6 +62,7 @@ sub start {
 	my $pid = fork // die "cannot start $job->{name}: $!\n";
 	if (!$pid) {
 		setsid;
+		lower_priority if $job->{is_lowered};
 		@SIG{qw(INT TERM HUP PIPE)} = ('DEFAULT') x 4;
 		%ENV = (%ENV, %{ $job->{variables} // {} });
 		open STDIN, '<', '/dev/null';
@@ -99,15 +110,23 @@ sub run_command {
 
 # Runs the jobs in their order. One that must run alone waits for the others, unless `in_order` is set. The callback
 # `command` returns the command of a job, or nothing to leave the job out; `ended` gets each job that has run.
+#
+# A job that runs alone leaves most processor time unused, so the background jobs start with the first such job, at the lowest
+# priority.
 sub run {
 	my ($jobs, %with) = @_;
-	my @queue = @$jobs;
+	my $lowers = !$with{in_order} && !$ENV{JOBS} && any { $_->{alone} } @$jobs;
+	$_->{is_lowered} = $lowers && $_->{background} for @$jobs;
+	my @lowered = grep { $_->{is_lowered} } @$jobs;
+	my @queue = grep { !$_->{is_lowered} } @$jobs;
 	while (%running || @queue && !$stopped) {
-		my $next = first { !%running || !$_->{alone} || $with{in_order} } @queue;
+		my $next = (first { !$_->{alone} || $with{in_order} } @queue) // $queue[0];
 		if ($next && !$stopped && has_room $next) {
 			@queue = grep { $_ != $next } @queue;
-			my @command = $with{command}->($next);
-			start $next, @command if @command;
+			for my $job ($next, $next->{alone} ? splice @lowered : ()) {
+				my @command = $with{command}->($job);
+				start $job, @command if @command;
+			}
 		} elsif (my $job = reap) {
 			$with{ended}->($job) unless $stopped;
 		}
