@@ -19,9 +19,18 @@ at_end() {
 $endings"
 }
 
+# Copies the logs below $work into $FAILURE_LOGS, which the runner sets. The time limit is for a file system that a test has
+# frozen.
+fixture_save_logs() {
+	[ -n "${FAILURE_LOGS-}" ] && [ -d "$work" ] && mkdir -p "$FAILURE_LOGS" || return 0
+	timeout -s KILL 10 env -C "$work" find . -xdev -type f \( -name '*.log' -o -name '*.out' \) -size -50M \
+		-exec cp --parents -t "$FAILURE_LOGS" {} +
+}
+
 fixture_end() {
 	fixture_code=$?
 	trap '' INT TERM HUP PIPE
+	[ "$fixture_code" -eq 0 ] || fixture_save_logs 2>/dev/null
 	while read -r ending <&9; do
 		eval "$ending"
 	done 9<<-END >/dev/null 2>&1

@@ -5,7 +5,7 @@
 . tests/lib/fixture.sh
 
 mkdir "$work/tree"
-cp -r --parents tests/run tests/lib/runner "$work/tree"
+cp -r --parents tests/run tests/lib/runner tests/lib/fixture.sh "$work/tree"
 unset BUILD MINUTES NAMES
 export JOBS=1 XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL="$work/gitconfig" work
 git init -q "$work/tree" 2>"$work/git.log" && cd "$work/tree" || bail "cannot make a repository: $(cat "$work/git.log")"
@@ -114,6 +114,11 @@ for ending in 'echo ok 1; exit' 'echo ok 1; echo 1..2; exit' 'echo 1..0; exit' '
 	run tests/run tests/x/a.t
 	exits 1 "a test fails with: $ending"
 done
+echo '. tests/lib/fixture.sh; mkdir $work/m1; echo the cause >$work/m1/meshd.log; [ -z "$FAILS" ] || exit 1' >"$work/a.sh"
+run env FAILS=yes tests/run tests/x/a.t
+is "$(cat build/test-output/x/a.t.logs/m1/meshd.log)" 'the cause' 'a failed test leaves its logs'
+run tests/run tests/x/a.t
+ok '  until it passes' test ! -e build/test-output/x/a.t.logs
 : >tests/x/bare.t
 runs 2 'a file without a header line is refused'
 add_test bare 5 alone
