@@ -23,14 +23,14 @@ $endings"
 # frozen.
 fixture_save_logs() {
 	[ -n "${FAILURE_LOGS-}" ] && [ -d "$work" ] && mkdir -p "$FAILURE_LOGS" || return 0
-	timeout -s KILL 10 env -C "$work" find . -xdev -type f \( -name '*.log' -o -name '*.out' \) -size -50M \
+	timeout -s KILL 10 env -C "${work%/*}" find "${work##*/}" -xdev -type f \( -name '*.log' -o -name '*.out' \) \
 		-exec cp --parents -t "$FAILURE_LOGS" {} +
 }
 
 fixture_end() {
 	fixture_code=$?
 	trap '' INT TERM HUP PIPE
-	[ "$fixture_code" -eq 0 ] || fixture_save_logs 2>/dev/null
+	[ "$fixture_code" -eq 0 ] || fixture_save_logs 2>/dev/null || echo "# cannot copy all logs to $FAILURE_LOGS" >&2
 	while read -r ending <&9; do
 		eval "$ending"
 	done 9<<-END >/dev/null 2>&1

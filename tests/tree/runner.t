@@ -116,13 +116,15 @@ for ending in 'echo ok 1; exit' 'echo ok 1; echo 1..2; exit' 'echo 1..0; exit' '
 done
 echo '. tests/lib/fixture.sh; mkdir $work/m1; echo the cause >$work/m1/meshd.log; [ -z "$FAILS" ] || exit 1' >"$work/a.sh"
 run env FAILS=yes tests/run tests/x/a.t
-is "$(cat build/test-output/x/a.t.logs/m1/meshd.log)" 'the cause' 'a failed test leaves its logs'
+is "$(cat build/test-output/x/a.t.logs/*/m1/meshd.log)" 'the cause' 'a failed test leaves its logs'
 run tests/run tests/x/a.t
 ok '  until it passes' test ! -e build/test-output/x/a.t.logs
 : >tests/x/bare.t
 runs 2 'a file without a header line is refused'
 add_test bare 5 alone
 runs 2 'and so is one that must run alone without a reason'
+add_test bare 5 'alone: it is a sample; background: it is a sample'
+runs 2 'or both alone and in the background'
 
 unset JOBS
 rm tests/x/*

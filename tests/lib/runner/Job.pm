@@ -40,6 +40,8 @@ sub read_header {
 			or die "cannot read the header line of $file: '$_' is unknown; tests/README.md lists the parts\n";
 		$header{$1} = $2;
 	}
+	die "cannot read the header line of $file: it has both `alone` and `background`; remove one\n"
+		if $header{alone} && $header{background};
 	return %header;
 }
 
