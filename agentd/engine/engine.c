@@ -16,11 +16,16 @@ struct engine_request {
 	void *userdata;
 	bool creates; /* counted in engine->creating */
 	bool brief;   /* its time-out shows nothing about the engine */
+	uint64_t timeout_usec;
+	size_t repeats_left; /* see repeat_creation() */
+	char *path;	     /* NULL, like `body`, for a request that is never repeated */
+	json_t *body;
 };
 
 static void ask_version(void *userdata);
 static void on_unsent(void *userdata);
 static void take_failure(struct engine *engine, const struct engine_answer *answer);
+static bool repeat_creation(struct engine_request *request, const struct engine_answer *answer);
 
 int engine_check_address(const char *address, struct failure *failure)
 {
@@ -125,6 +130,13 @@ static char *message_of(const struct engine *engine, const struct http_answer *a
 	return engine_disk_message(engine, bind_message(engine, message));
 }
 
+static void request_free(struct engine_request *request)
+{
+	free(request->path);
+	json_decref(request->body);
+	free(request);
+}
+
 static void on_answer(const struct http_answer *http, void *userdata)
 {
 	struct engine_request *request = userdata;
@@ -140,13 +152,15 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	void *data = request->userdata;
 	const bool only_slow = request->brief && http->error == -ETIMEDOUT;
 
+	if (repeat_creation(request, &answer))
+		return;
 	assert(engine->creating >= request->creates);
 	engine->creating -= request->creates;
 	if (http->status)
 		engine->unanswered_polls = 0;
 	if (http->error != -ETIMEDOUT)
 		engine->silent_usec = 0;
-	free(request);
+	request_free(request);
 	/* Invoke the callback before marking the engine as unreachable, so that the request's owner
 	 * can save the state it needs after reconnecting. */
 	fn(&answer, data);
@@ -170,7 +184,7 @@ static void on_stream_end(const struct http_answer *answer, void *userdata)
 	http_done_fn done = request->done;
 	void *data = request->userdata;
 
-	free(request);
+	request_free(request);
 	done(answer, data);
 }
 
@@ -241,23 +255,57 @@ static void start_request(struct engine_request *request, const char *method, co
 	deferred_schedule(engine->answer_unsent);
 }
 
+static void start_buffered(struct engine_request *request, const char *method, const char *path,
+			   const json_t *body)
+{
+	struct http_options options = {
+		.timeout_usec = request->timeout_usec,
+		.max = ENGINE_ANSWER_MAX,
+		.done = on_answer,
+	};
+
+	start_request(request, method, path, body, &options);
+}
+
+static size_t count_mounts(const json_t *body)
+{
+	const json_t *host = json_object_get(body, "HostConfig");
+
+	return json_array_size(json_object_get(host, "Mounts")) +
+	       json_array_size(json_object_get(host, "Binds"));
+}
+
+/* Returns whether the request has been sent again. If two containers with the same new volume are
+ * created at once, Podman tries to create the volume twice, and refuses the second container. The
+ * volume then exists, so this happens at most once for each mount. */
+static bool repeat_creation(struct engine_request *request, const struct engine_answer *answer)
+{
+	if (!request->repeats_left || !strstr(answer->message, "volume already exists"))
+		return false;
+	request->repeats_left--;
+	start_buffered(request, "POST", request->path, request->body);
+	return true;
+}
+
 void engine_ask(struct engine *engine, const char *method, const char *path, const json_t *body,
 		uint64_t usec, engine_fn fn, void *userdata, struct engine_request **ret)
 {
 	struct engine_request *request = xcalloc(1, sizeof(*request));
-	struct http_options options = {
-		.timeout_usec = usec,
-		.max = ENGINE_ANSWER_MAX,
-		.done = on_answer,
-	};
 
 	request->engine = engine;
 	request->fn = fn;
 	request->userdata = userdata;
 	request->creates = creates(path);
 	request->brief = usec < STEP_DEADLINE_USEC;
+	request->timeout_usec = usec;
 	engine->creating += request->creates;
-	start_request(request, method, path, body, &options);
+	if (request->creates && engine->podman)
+		request->repeats_left = count_mounts(body);
+	if (request->repeats_left) {
+		request->path = xstrdup(path);
+		request->body = json_deep_copy(body);
+	}
+	start_buffered(request, method, path, body);
 	if (ret)
 		*ret = request;
 }
@@ -331,7 +379,7 @@ void engine_cancel(struct engine_request *request)
 	else
 		TAILQ_REMOVE(&request->engine->unsent, request, link);
 	request->engine->creating -= request->creates;
-	free(request);
+	request_free(request);
 }
 
 static void on_detached(const struct engine_answer *answer, void *userdata)

@@ -387,6 +387,37 @@ static void podman_limits(void)
 	}
 }
 
+static void podman_new_volume(void)
+{
+	static const char refusal[] = "name ployz.shop.data is in use: volume already exists";
+	static const struct {
+		const char *refuse, *container, *name;
+	} rows[] = {
+		{ NULL, "running", "a creation is repeated if another one has created its volume" },
+		{ "/containers/create", "none", "but not without end" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		engine.podman = true;
+		world_with_deploy(&d1);
+		engine.hold = "/containers/create";
+		ask(SUBJECT_AGENT_START,
+		    "{%s,'instance':'" WEB "','slot':0,'service':{'name':'web','image':'x',"
+		    "'mounts':[{'volume':'data','target':'/d'}]},"
+		    "'volumes':{'data':{'mode':'colocated'}},'new_volumes':['data']}",
+		    command(&d1));
+		respond_message(pending("/containers/create"), 500, refusal);
+		engine.hold = NULL;
+		engine.refuse = rows[i].refuse;
+		engine.refusal = refusal;
+		pass(SECOND);
+		is(engine_state(WEB), rows[i].container, rows[i].name);
+		if (rows[i].refuse)
+			has_reason(refusal, "  and the refusal is reported");
+		world_end();
+	}
+}
+
 static void image_event(void)
 {
 	fake_piece(pending("%22image"), 200, "{}\n", 3);
@@ -638,6 +669,7 @@ int main(void)
 	engine_problems();
 	event_stream();
 	podman_limits();
+	podman_new_volume();
 	image_problems();
 	long_requests();
 	unreadable_facts();
