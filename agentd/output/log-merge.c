@@ -24,6 +24,9 @@ struct part {
 	int64_t lines;	     /* those counted; later, those still expected */
 	int64_t torn_usec;   /* the end of the damage that was reported */
 	uint64_t ended_usec; /* boot-time clock */
+	int64_t sent_usec;   /* the time of the last line that was sent */
+	int64_t sent_lines;  /* those with that time */
+	int64_t repeats;     /* how many of them the open source may still read again */
 };
 
 struct log_merge {
@@ -100,6 +103,7 @@ static void open_part(struct log_merge *merge, struct part *part)
 {
 	part->source = log_source_new(merge->agentd, part->log, &part->range, merge->wake,
 				      merge->userdata);
+	part->repeats = part->sent_lines;
 	TAILQ_INSERT_TAIL(&merge->open, part, link);
 }
 
@@ -322,6 +326,24 @@ static void add_line(struct log_merge *merge, const struct kept_log *log,
 		progress->message = steal(text);
 }
 
+/* Omits a line that was already sent. After the removal of a container, its follower continues in
+ * the saved log. Podman 4 gives that log only whole seconds, so the last second is read again. */
+static void add_line_once(struct log_merge *merge, struct part *part)
+{
+	const struct log_line *line = log_source_peek(part->source);
+
+	if (line->usec != part->sent_usec) {
+		part->sent_usec = line->usec;
+		part->sent_lines = part->repeats = 0;
+	}
+	if (part->repeats && part->log->kind != KEPT_LIVE) {
+		part->repeats--;
+		return;
+	}
+	part->sent_lines++;
+	add_line(merge, part->log, line);
+}
+
 /* Reports the latest loss of each service within the requested times. */
 static void add_gaps(struct log_merge *merge)
 {
@@ -422,7 +444,7 @@ static enum log_step merge_lines(struct log_merge *merge)
 	if (first) {
 		if (merge->phase == MERGE_CAUGHT_UP)
 			add_damage(merge, first);
-		add_line(merge, first->log, log_source_peek(first->source));
+		add_line_once(merge, first);
 		log_source_pop(first->source);
 		first->lines--;
 		return LOG_STEP_MORE;

@@ -186,6 +186,37 @@ static void paging(void)
 	world_end();
 }
 
+static void says_in_whole_second(const char *text)
+{
+	says(WEB, text);
+	written[n_written - 1].usec -= time_now_usec() % SECOND;
+}
+
+/* The engine sends one line to a follower, and only the saved log has the next one. */
+static void whole_seconds(void)
+{
+	static const char request[] = ALL ",'follow':true,'service':'web','grep':['last']";
+	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
+
+	engine.podman = true;
+	begin();
+	says_in_whole_second("last-one");
+	engine.hold = "follow=1";
+	ask_page("s", 1, request);
+	has_part(answer.text, "last-one", "a follower gets a line with a time in whole seconds");
+	says_in_whole_second("last-two");
+	replace(WEB);
+	engine.hold = NULL;
+	for (int page = 2; page <= 4; page++) {
+		ask_page("s", page, request);
+		pass(5 * SECOND);
+		strbuf_printf(&all, "%s", answer.text);
+	}
+	is_int((long long)count(all.text, "last-one"), 0, "the saved log does not repeat it");
+	is_int((long long)count(all.text, "last-two"), 1, "but adds a later line of that second");
+	world_end();
+}
+
 static void eviction(void)
 {
 	begin();
@@ -348,6 +379,7 @@ int main(void)
 {
 	selection();
 	paging();
+	whole_seconds();
 	eviction();
 	losses();
 	interruptions();
