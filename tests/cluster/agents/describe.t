@@ -23,7 +23,7 @@ changed() {
 }
 # Prints an overview from standard input without its times.
 timeless() {
-	sed -E 's/ at [0-9T:.-]+Z//; s/[0-9.]+ (ms|s|min) (old|ago)/AGE/g'
+	sed -E 's/ at [0-9T:.-]+Z//; s/[0-9.]+ (ms|s|min) (old|ago)/AGE/g; s/( requests?) in [0-9]+ s/\1 in PERIOD/'
 }
 
 machines_start

@@ -26,6 +26,11 @@ is_copying() {
 	ctl --json lease ls | grep '"namespace":"own"' | grep '"state":"held"' | grep -q '"yields":true'
 }
 
+# agentd keeps a volume's size for some seconds, so a refresh just after a write would get the earlier size.
+is_measured() { # is_measured NAMESPACE KILOBYTES
+	ctl --json volume ls "$1" | jq -es --argjson kb "$2" 'any(.state == "live" and .copy.bytes >= $kb * 1024)'
+}
+
 site_is_on() { # site_is_on MACHINES
 	[ "$(head_has site | cut -d ' ' -f 2 | sort -u)" = "$(for member in $1; do id_of "$member"; done | sort)" ]
 }
@@ -76,6 +81,7 @@ disk_free m2
 refresh
 has_standbys 'later shop'
 ballast later 90000
+within 30 is_measured later 90000 || wrong 'the new size is not measured'
 disk_leave "$(volumes_dir m2)" 440
 succeeds schedule run protect-standby
 said 'later/data is skipped: .*would leave only'
