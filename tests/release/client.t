@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 63 s
 # The release's ployzctl keeps working on a Compose project that this tree has deployed, and loses none of the keys that
 # this tree has derived. The release's daemons get those keys as they always have.
 # shellcheck disable=SC2154 # the libraries set the variables

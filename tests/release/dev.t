@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 31 s; needs: clients
 # A directory that the release's `ployzctl dev` has created opens in this tree, with its revisions and containers.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 36 s; needs: clients
 # `ployzctl dev` migrates a directory of format 1 with its revisions, routes and volumes. A kill at any step loses
 # nothing, and a directory that cannot be migrated stays as it was.
 # shellcheck disable=SC2154 # the libraries set the variables

@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# test: long, 200 s
+# test: long, 22 s
 # The verbs, options, exit codes, configuration keys, manifest keys and JSON fields of a release. Its help, schemas and
 # sources supply the candidates. Whatever its programs accept, the programs of this tree must accept too.
 use strict;

@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# test: long, 200 s
+# test: long, 1 s
 # The subjects and wire objects of a release, as `ployzctl schema` prints them. Machines of both versions exchange them
 # during an upgrade, and the store keeps them.
 use strict;

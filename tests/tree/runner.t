@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 14 s
 # `tests/run --remember` remembers, orders and continues tests. Here they are the files of a small tree.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

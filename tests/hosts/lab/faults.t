@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 113 s; needs: clients package
 # Injects faults into the installed package. `ployzctl doctor` reports each one within 5 s with its remedy, `ployzctl
 # status` and `systemctl status` agree, and no problem is left after the remedy. FAULTS_ONLY=REGEX selects rows by name.
 #

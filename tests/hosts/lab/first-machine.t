@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients feeds-image package
+# test: long, 158 s; needs: clients feeds-image package
 # Follows install.md on three booted machines, runs examples/feeds, and then loses the first machine for good. Root on
 # another machine must be able to remove it and to deploy, and no row may be lost.
 . tests/lib/tap.sh

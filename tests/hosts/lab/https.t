@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients https package
+# test: long, 35 s; needs: clients https package
 # HTTPS under systemd: lego runs in certd's sandbox, the keys pass between three users, and a boot needs no store.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package previous-package
+# test: long, 103 s; needs: clients package previous-package
 # Tests the package on one machine, from installation to purge. The machine serves examples/hello.yaml through an
 # upgrade, and again after killed processes, a reboot and power failures. No unit may fail at any step.
 #

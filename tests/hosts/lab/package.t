@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 59 s; needs: clients package
 # The package conforms to Debian's policy, and states its dependencies.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

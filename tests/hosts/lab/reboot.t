@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 126 s; needs: clients package
 # A plain reboot finishes the requests, stops the containers properly, and sends only the alert of a site that is down. A gateway
 # serves after a boot without its engine.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 144 s; needs: clients package
 # init, uninit, join, machine add and upgrade run on booted machines, with the package and ssh. m1 has Docker, the others
 # Podman. A command that is refused, fails or is interrupted must leave the machine's state as it was.
 . tests/lib/tap.sh

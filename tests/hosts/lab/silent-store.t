@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 155 s; needs: clients package
 # A store starts, but sends no Raft messages, as nats-server 2.10.27 sometimes does. Its leaders report it as current for
 # some seconds. `upgrade run` must not go on, and the step of `doctor` must work with three machines.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 16 s; needs: clients package
 # An update of the system replaces libraries: needrestart leaves Ployz alone, and the step of `doctor` works.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 23 s; needs: clients package
 # Each verb of tests/hosts/lab/lab has the effect that it names.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

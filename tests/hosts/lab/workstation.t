@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 50 s; needs: clients package
 # Adds and upgrades a machine from m3, which is no member and has only the client package.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

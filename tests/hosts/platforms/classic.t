@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 37 s; needs: clients other-debians
 # Debian's newest dockerd with its own image store, and the newest HAProxy.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

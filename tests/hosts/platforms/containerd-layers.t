@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 29 s; needs: clients other-debians
 # Images whose layers containerd's store keeps in zstd, or has not downloaded, are uploaded and copied to an older Docker.
 # A backup reads the same export as a copy.
 . tests/lib/tap.sh

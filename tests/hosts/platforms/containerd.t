@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 36 s; needs: clients other-debians
 # Debian's newest dockerd with containerd's image store, on machines with few ephemeral ports, all of them low.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

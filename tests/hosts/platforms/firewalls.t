@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 132 s; needs: clients package
 # Real ufw and firewalld on booted machines: m1 has ufw and Docker, m2 firewalld and Podman, m3 firewalld and Docker, and
 # m4 ufw and Podman.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 57 s; needs: clients other-debians
 # What an image name means in a cluster of two architectures, with a real registry. m3 only claims to be arm64.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 37 s; needs: clients other-debians
 # The differences of Docker 29, which imitate.pl adds to Debian's newest dockerd.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 45 s; needs: clients other-debians
 # A cluster with three kinds of image store, in a subnet outside 10.0.0.0/8.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

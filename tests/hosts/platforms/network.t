@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 100 s; needs: clients other-debians
 # Packet filters of the host, a wide local network, tcp routes at the own machine, and a path that drops large packets.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 38 s; needs: clients other-debians
 # A plan uses what the cluster knows: the newest build of a tag, a full disk, and limits that a kernel lacks.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 37 s; needs: clients other-debians
 # Podman 5 on m1, and Podman 4 on m2.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

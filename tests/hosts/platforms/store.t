@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 63 s; needs: clients other-debians
 # New addresses for all machines, and the report of the writes that a recovery loses.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 46 s; needs: clients other-debians
 # Changes the subnet of a member as meshd(8) describes, and without the drain before it.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

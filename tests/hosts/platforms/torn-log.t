@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients other-debians
+# test: long, 24 s; needs: clients other-debians
 # The lines after a damaged one in the log of Debian's newest dockerd are shown, followed and kept.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

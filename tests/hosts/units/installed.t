@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 66 s; needs: clients package
 # Three installed systems become one cluster with three stores using only the documented commands, without editing a
 # configuration. One is rebooted and one is removed. Each is a machine with its own systemd; a switch connects them.
 . tests/lib/tap.sh

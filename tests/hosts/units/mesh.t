@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients package
+# test: long, 11 s; needs: clients package
 # Tests the units of the mesh under systemd, on a kernel without WireGuard. wireguard-go creates the configured device,
 # runs as an unprivileged user, and cannot see the files of the other programs.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 86 s
 # Copies random trees in several passes, with changes between and during the passes, and compares the copies.
 #
 # TREES is the number of trees, and SEED the seed of the first. Each tree is one check, whose name begins with "tree".

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: clients
+# test: long, 109 s; needs: clients
 # Tests the command line of every verb with the real daemons and the fake engine: help, repeated options, names that do
 # not exist, output on narrow terminals, and error messages. Verbs and options are taken from --help.
 # shellcheck disable=SC2086 # the rows of the tables are lists of words

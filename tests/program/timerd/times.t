@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# test: long, 200 s; needs: times
+# test: long, 29 s; needs: times
 # Compares the due times of 2,000 random cron expressions in five zones with `systemd-analyze calendar`, starting near
 # changes of the clocks. SEED selects other expressions.
 #

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: fuzzers
+# test: long, 43 s; needs: fuzzers
 # Runs every fuzz target with its committed corpus and for a few more seconds; see tests/unit/fuzz/run.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
