@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; alone: a store must stay readable while it syncs 500 appends a second
+# test: long, 60 s; alone: a store must stay readable while it syncs 500 appends a second
 # Attacks on the stores of m1, m2 and m3: by root on m4, which has no seat, by a local user, from the network of a container,
 # by an operator of one namespace, and with the key of a token.
 . tests/lib/tap.sh
@@ -114,6 +114,8 @@ like "$(ask m2 save '{"stream":"PLOYZ_STATUS"}')" REFUSED 'refused: it makes ano
 like "$(ask m2 revoke "{\"id\":\"$m1\",\"life_cycle\":\"removed\"}")" REFUSED 'refused: it revokes a machine with a store (seats stay)'
 like "$(ask m2 read '{"id":"guessed"}')" REFUSED "refused: it reads another machine's snapshot (random id)"
 is "$(ask m2 probe "\"$(printf %070000d 0)\"")" closed 'refused: it sends meshd a request of 70 kB (largest request)'
+# For two seconds after the migration, m4's own packet filter refuses links to all stores but the one that m4 prefers.
+within 30 opens "$overlay2" 7422 net m4 || bail 'm4 does not reach the new store on m2'
 is "$(echo | leaf "$overlay2" sign)" accepted 'the new store accepts its key'
 like "$(echo '"verbose":false' | leaf "$overlay2" sign)" 'Authorization Violation' "refused: it opens an anonymous leaf link (the machines' keys)"
 
