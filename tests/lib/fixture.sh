@@ -19,12 +19,15 @@ at_end() {
 $endings"
 }
 
-# Copies the logs below $work into $FAILURE_LOGS, which the runner sets. The time limit is for a file system that a test has
-# frozen.
+# Copies the logs below $work, and those of a lab on the disk, into $FAILURE_LOGS, which the runner sets. The time limit is for a
+# file system that a test has frozen.
 fixture_save_logs() {
 	[ -n "${FAILURE_LOGS-}" ] && [ -d "$work" ] && mkdir -p "$FAILURE_LOGS" || return 0
-	timeout -s KILL 10 env -C "${work%/*}" find "${work##*/}" -xdev -type f \( -name '*.log' -o -name '*.out' \) \
-		-exec cp --parents -t "$FAILURE_LOGS" {} +
+	for fixture_logs in "$work" ${ENGINE_TMPDIR:+"$ENGINE_TMPDIR/lab"}; do
+		[ -d "$fixture_logs" ] || continue
+		timeout -s KILL 10 env -C "${fixture_logs%/*}" find "${fixture_logs##*/}" -xdev -type f \
+			\( -name '*.log' -o -name '*.out' \) -exec cp --parents -t "$FAILURE_LOGS" {} + || return
+	done
 }
 
 fixture_end() {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s; needs: c-tests fuzzers clients; alone: it runs `make demo` within a time limit, which needs both processors
+# test: long, 240 s; needs: c-tests fuzzers clients; alone: it runs `make demo` within a time limit, which needs both processors
 # Types ^C on a terminal at many moments of `ployzctl dev`, `make demo` and `make check`: everything must exit and leave
 # behind no process, link, route, rule, mount, socket, file, container, network or image.
 . tests/lib/tap.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 200 s
+# test: long, 130 s
 # Tests meshd with a store that contradicts its marker (missing, reverted, empty or foreign), and how an operator
 # accepts such a store.
 . tests/lib/tap.sh
