@@ -38,7 +38,11 @@ return_to_release() {
 	secrets=1
 }
 
+# One thread avoids the start-up race of nats-server 2.10 (restart_isolated in meshd/tracker/tracker.c). After that race, the
+# release would restart a store, or give up if no leader is elected.
+export GOMAXPROCS=1
 lab_start 'the release creates three stores' "$RELEASE/build" "$BUILD/nats/$older"
+unset GOMAXPROCS
 add_secret
 lab_stop
 cp -a "$dir" "$work/created"
