@@ -16,7 +16,8 @@ via=m${MACHINES:=2}
 lab_start "$MACHINES" --engine fake
 # A compaction keeps 15 manifests, which must stay below 80 %. The limit therefore holds about 20 of the project's.
 # As with the real limits, one entry fits above that mark; a secret is sealed for each machine.
-limits="INTENT:160 MANIFESTS:980 SECRETS:$((48 * MACHINES)) FACTS:32" # KiB
+# So do the facts of one deploy, even if the instance starts so slowly that each of its states gets its own entry.
+limits="INTENT:160 MANIFESTS:980 SECRETS:$((48 * MACHINES)) FACTS:64" # KiB
 padding=x$(printf %012000d 0)
 quick='running: 1ms, interval: 100ms' # without a probe, an instance is ready after 2 s
 why=$(printf %01000d 0)
