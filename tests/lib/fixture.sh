@@ -26,14 +26,15 @@ fixture_save_logs() {
 	for fixture_logs in "$work" ${ENGINE_TMPDIR:+"$ENGINE_TMPDIR/lab"}; do
 		[ -d "$fixture_logs" ] || continue
 		timeout -s KILL 10 env -C "${fixture_logs%/*}" find "${fixture_logs##*/}" -xdev -type f \
-			\( -name '*.log' -o -name '*.out' \) -exec cp --parents -t "$FAILURE_LOGS" {} + || return
+			\( -name '*.log' -o -name '*.out' \) -exec cp --parents -t "$FAILURE_LOGS" {} + 2>/dev/null ||
+			echo "# cannot copy all logs of $fixture_logs to $FAILURE_LOGS" >&2
 	done
 }
 
 fixture_end() {
 	fixture_code=$?
 	trap '' INT TERM HUP PIPE
-	[ "$fixture_code" -eq 0 ] || fixture_save_logs 2>/dev/null || echo "# cannot copy all logs to $FAILURE_LOGS" >&2
+	[ "$fixture_code" -eq 0 ] || fixture_save_logs
 	while read -r ending <&9; do
 		eval "$ending"
 	done 9<<-END >/dev/null 2>&1
