@@ -4,12 +4,21 @@
 
 /* A container whose output has ended is followed again after this time; it may have restarted. */
 #define REFOLLOW_USEC (5 * 1000000ULL)
+#define SENT_LINES_MAX 65536 /* further lines with the same time may be sent twice */
 
 enum merge_phase {
 	MERGE_BEGIN,
 	MERGE_PREPARE, /* checks and counts one part at a time, the newest first */
 	MERGE_BACKLOG,
 	MERGE_CAUGHT_UP,
+};
+
+/* The lines that a follower has got with the time of its last line. */
+struct sent_lines {
+	int64_t usec;
+	uint64_t *hashes;
+	size_t count;
+	size_t next, end; /* the hashes of the lines that the open source may still read again */
 };
 
 /* One container. */
@@ -23,10 +32,9 @@ struct part {
 	bool enough;	     /* `tail` does not reach its beginning */
 	int64_t lines;	     /* those counted; later, those still expected */
 	int64_t torn_usec;   /* the end of the damage that was reported */
+	int64_t lost_usec;   /* the end of the loss that a follower knows of */
 	uint64_t ended_usec; /* boot-time clock */
-	int64_t sent_usec;   /* the time of the last line that was sent */
-	int64_t sent_lines;  /* those with that time */
-	int64_t repeats;     /* how many of them the open source may still read again */
+	struct sent_lines sent;
 };
 
 struct log_merge {
@@ -70,6 +78,7 @@ static void part_free(void *value)
 
 	log_source_free(part->source);
 	kept_log_free(part->log);
+	free(part->sent.hashes);
 	free(part);
 }
 
@@ -103,8 +112,20 @@ static void open_part(struct log_merge *merge, struct part *part)
 {
 	part->source = log_source_new(merge->agentd, part->log, &part->range, merge->wake,
 				      merge->userdata);
-	part->repeats = part->sent_lines;
+	part->sent.next = 0;
+	part->sent.end = part->sent.count;
 	TAILQ_INSERT_TAIL(&merge->open, part, link);
+}
+
+/* Tells a follower of lines that were lost before the follower had read them. */
+static void add_later_gap(struct log_merge *merge, struct part *part)
+{
+	const struct kept_log *log = part->log;
+
+	if (!log->loss || log->lost_until_usec <= MAX2(part->lost_usec, part->range.since_usec))
+		return;
+	part->lost_usec = log->lost_until_usec;
+	strv_push(&merge->page->gaps, kept_log_loss(log, machine_of(merge)));
 }
 
 static void close_part(struct log_merge *merge, struct part *part)
@@ -117,8 +138,10 @@ static void close_part(struct log_merge *merge, struct part *part)
 		strv_push_unique(&merge->page->errors,
 				 xasprintf("cannot read the output of %s on machine %s: %s",
 					   part->log->instance, machine_of(merge), error));
-	if (part->range.follow)
+	if (part->range.follow) {
+		add_later_gap(merge, part);
 		part->range.since_usec = log_source_next_usec(part->source);
+	}
 	part->ended_usec = boot_now_usec();
 	TAILQ_REMOVE(&merge->open, part, link);
 	log_source_free(steal(part->source));
@@ -128,6 +151,7 @@ static void follow_part(struct log_merge *merge, struct part *part)
 {
 	part->range = merge->range;
 	part->range.tail = -1;
+	part->lost_usec = part->existed ? part->log->lost_until_usec : 0;
 	part->range.since_usec = MAX2(merge->range.since_usec, merge->opened_usec + 1);
 	open_part(merge, part);
 }
@@ -327,20 +351,25 @@ static void add_line(struct log_merge *merge, const struct kept_log *log,
 }
 
 /* Omits a line that was already sent. After the removal of a container, its follower continues in
- * the saved log. Podman 4 gives that log only whole seconds, so the last second is read again. */
+ * the saved log. Podman 4 gives that log only whole seconds, so the last second is read again. The
+ * texts are compared, because a rotation may have deleted the beginning of that second. */
 static void add_line_once(struct log_merge *merge, struct part *part)
 {
 	const struct log_line *line = log_source_peek(part->source);
+	const uint64_t hash = map_hash(line->text, line->size);
+	struct sent_lines *sent = &part->sent;
 
-	if (line->usec != part->sent_usec) {
-		part->sent_usec = line->usec;
-		part->sent_lines = part->repeats = 0;
+	if (line->usec != sent->usec) {
+		free(sent->hashes);
+		*sent = (struct sent_lines){ .usec = line->usec };
 	}
-	if (part->repeats && part->log->kind != KEPT_LIVE) {
-		part->repeats--;
+	if (part->log->kind != KEPT_LIVE && sent->next < sent->end &&
+	    sent->hashes[sent->next] == hash) {
+		sent->next++;
 		return;
 	}
-	part->sent_lines++;
+	if (sent->count < SENT_LINES_MAX)
+		*array_add(sent->hashes, sent->count) = hash;
 	add_line(merge, part->log, line);
 }
 
@@ -444,7 +473,10 @@ static enum log_step merge_lines(struct log_merge *merge)
 	if (first) {
 		if (merge->phase == MERGE_CAUGHT_UP)
 			add_damage(merge, first);
-		add_line_once(merge, first);
+		if (merge->range.follow)
+			add_line_once(merge, first);
+		else
+			add_line(merge, first->log, log_source_peek(first->source));
 		log_source_pop(first->source);
 		first->lines--;
 		return LOG_STEP_MORE;

@@ -344,5 +344,6 @@ int64_t log_source_next_usec(const struct log_source *source)
 {
 	if (!source->last_usec)
 		return source->range.since_usec;
-	return MIN2(latest(source->last_usec), source->ended_usec) + 1;
+	/* Stay within a whole second, because the saved log may have more lines with that time. */
+	return MIN2(MAX2(latest(source->last_usec), source->last_usec + 1), source->ended_usec + 1);
 }

@@ -4,6 +4,8 @@
 #include "agentd/output/kept.h"
 
 #define ALL ",'history':'all'"
+#define FOLLOW ALL ",'follow':true,'service':'web'"
+#define FOLLOW_LAST FOLLOW ",'grep':['last']"
 #define DB "shop.db.0.d1"
 
 static struct deploy_of d1, d2;
@@ -192,28 +194,96 @@ static void says_in_whole_second(const char *text)
 	written[n_written - 1].usec -= time_now_usec() % SECOND;
 }
 
+static void begin_whole_seconds(void)
+{
+	engine.podman = true;
+	begin();
+	pass(SECOND - time_now_usec() % SECOND);
+	engine.hold = "follow=1";
+}
+
+/* Removes the followed container. Returns the follower's next pages (borrowed). */
+static const char *pages_after_removal(int first, const char *request)
+{
+	replace(WEB);
+	engine.hold = NULL;
+	strbuf_clear(&lines);
+	for (int page = first; page < first + 4; page++) {
+		ask_page("s", page, request);
+		pass(5 * SECOND);
+		strbuf_printf(&lines, "%s", answer.text);
+	}
+	return lines.text;
+}
+
 /* The engine sends one line to a follower, and only the saved log has the next one. */
 static void whole_seconds(void)
 {
-	static const char request[] = ALL ",'follow':true,'service':'web','grep':['last']";
-	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
+	const char *rest = NULL;
 
-	engine.podman = true;
-	begin();
+	begin_whole_seconds();
 	says_in_whole_second("last-one");
-	engine.hold = "follow=1";
-	ask_page("s", 1, request);
+	ask_page("s", 1, FOLLOW_LAST);
 	has_part(answer.text, "last-one", "a follower gets a line with a time in whole seconds");
 	says_in_whole_second("last-two");
-	replace(WEB);
-	engine.hold = NULL;
-	for (int page = 2; page <= 4; page++) {
-		ask_page("s", page, request);
-		pass(5 * SECOND);
-		strbuf_printf(&all, "%s", answer.text);
-	}
-	is_int((long long)count(all.text, "last-one"), 0, "the saved log does not repeat it");
-	is_int((long long)count(all.text, "last-two"), 1, "but adds a later line of that second");
+	rest = pages_after_removal(2, FOLLOW_LAST);
+	is_int((long long)count(rest, "last-one"), 0, "the saved log does not repeat it");
+	is_int((long long)count(rest, "last-two"), 1, "but adds a later line of that second");
+	is_int((long long)count(rest, "complete record"), 0, "and reports no gap");
+	world_end();
+
+	begin_whole_seconds();
+	says_in_whole_second("last-one");
+	ask_page("s", 1, FOLLOW_LAST);
+	n_written = 0;
+	says_in_whole_second("last-two");
+	has_part(pages_after_removal(2, FOLLOW_LAST), "last-two",
+		 "also after a rotation within that second");
+	world_end();
+
+	begin_whole_seconds();
+	says_in_whole_second("last-");
+	ask_page("s", 1, FOLLOW_LAST);
+	written[n_written - 1].text = "last-word";
+	has_part(pages_after_removal(2, FOLLOW_LAST), "last-word",
+		 "a line that was sent incomplete arrives whole");
+	world_end();
+
+	begin_whole_seconds();
+	says_in_whole_second("last-one");
+	says_in_whole_second("last-two");
+	ask_page("s", 1, FOLLOW ",'tail':1");
+	is_int((long long)count(pages_after_removal(2, FOLLOW ",'tail':1"), "last-two"), 0,
+	       "a line of `tail` is not repeated");
+	world_end();
+}
+
+static void follower_falls_behind(void)
+{
+	_cleanup_(strbuf_clear) struct strbuf frame = STRBUF_INIT;
+	const char *rest = NULL;
+
+	begin_whole_seconds();
+	ask_page("s", 1, FOLLOW_LAST);
+	says_in_whole_second("last-one");
+	log_of(WEB, "tail=1", &frame);
+	says_in_whole_second("last-two");
+	fake_piece(awaited("follow=1"), 200, frame.text, frame.size);
+	ask_page("s", 2, FOLLOW_LAST);
+	pass(2 * SECOND);
+	fake_end(awaited("follow=1"), 0, 200);
+	rest = pages_after_removal(3, FOLLOW_LAST);
+	ok(count(rest, "last-two") == 1 && !count(rest, "last-one"),
+	   "the saved log completes a second of which the engine has sent a part");
+	world_end();
+
+	begin_whole_seconds();
+	ask_page("s", 1, FOLLOW_LAST);
+	pass(4 * SECOND);
+	n_written = 0;
+	says_in_whole_second("last-one");
+	is_int((long long)count(pages_after_removal(2, FOLLOW_LAST), "rotated a log"), 1,
+	       "a follower is told once of a rotation beyond the lines that it has read");
 	world_end();
 }
 
@@ -380,6 +450,7 @@ int main(void)
 	selection();
 	paging();
 	whole_seconds();
+	follower_falls_behind();
 	eviction();
 	losses();
 	interruptions();
