@@ -124,13 +124,24 @@ static void on_engine_up(struct agentd *agentd)
 	update_status(agentd);
 }
 
-static void on_engine_down(struct agentd *agentd)
+static void mark_events_missed(struct agentd *agentd)
 {
-	client_wake_all(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		((struct control *)i->value)->events = EVENTS_MISSED;
 	freezer_engine_lost(agentd->freezer);
+}
+
+static void on_engine_down(struct agentd *agentd)
+{
+	client_wake_all(agentd);
+	mark_events_missed(agentd);
 	commands_poll(agentd->commands);
+}
+
+static void on_missed_events(struct agentd *agentd)
+{
+	mark_events_missed(agentd);
+	adopt_begin(agentd);
 }
 
 static void on_engine_idle(struct agentd *agentd)
@@ -167,6 +178,7 @@ static void on_mesh_mtu(struct agentd *agentd, int mtu)
 static const struct engine_ops engine_ops = {
 	.up = on_engine_up,
 	.down = on_engine_down,
+	.missed_events = on_missed_events,
 	.event = adopt_engine_event,
 	.idle = on_engine_idle,
 };

@@ -23,6 +23,7 @@ struct engine_request {
 };
 
 static void ask_version(void *userdata);
+static void follow_events(struct engine *engine);
 static void on_unsent(void *userdata);
 static void take_failure(struct engine *engine, const struct engine_answer *answer);
 static bool repeat_creation(struct engine_request *request, const struct engine_answer *answer);
@@ -465,12 +466,28 @@ static enum http_flow on_events(_unused_ int status, const char *data, size_t si
 	return engine->line.size > EVENT_MAX_BYTES ? HTTP_END : HTTP_GO_ON;
 }
 
+/* Whether only the event stream has ended. Podman 4 completes the answer when it rotates its file
+ * of events, and leaves the answer incomplete when it exits. A stream that ends at once counts as
+ * an outage, so that the requests do not loop. */
+static bool has_rotated_events(const struct engine *engine, const struct http_answer *answer)
+{
+	return engine->podman && engine->up && answer->error >= 0 && answer->status == 200 &&
+	       boot_now_usec() - engine->events_usec >= ENGINE_RETRY_USEC;
+}
+
 static void on_events_end(const struct http_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
 
 	engine->events = NULL;
-	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
+	if (!has_rotated_events(engine, answer)) {
+		engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
+		return;
+	}
+	log_info("Podman has ended its event stream; listing the containers again");
+	strbuf_clear(&engine->line);
+	follow_events(engine);
+	engine->ops->missed_events(engine->agentd);
 }
 
 /* Requests events starting one second in the past, so that no event just before the first container
@@ -486,6 +503,7 @@ static void follow_events(struct engine *engine)
 			  (unsigned long long)(time_now_usec() / 1000000 - 1), escaped);
 
 	engine_cancel(steal(engine->events));
+	engine->events_usec = boot_now_usec();
 	engine_stream(engine, "GET", path, NULL, on_events, on_events_end, engine, &engine->events);
 }
 

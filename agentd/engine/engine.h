@@ -61,6 +61,8 @@ struct engine_ops {
 	void (*up)(struct agentd *agentd);
 	/* The engine has become unreachable. */
 	void (*down)(struct agentd *agentd);
+	/* The engine has stayed reachable, but its event stream had to be opened again. */
+	void (*missed_events)(struct agentd *agentd);
 	/* An event about one of this machine's containers; `event` is borrowed. */
 	void (*event)(struct agentd *agentd, const json_t *event);
 	/* A request has ended, and no container or network is being created. */
@@ -92,8 +94,9 @@ struct engine {
 	struct engine_request *info;
 	/* It stays open after a timeout, to show whether the engine's process ends. */
 	struct engine_request *events;
-	unsigned breaks;    /* failures other than timeouts, which may have ended other streams */
-	uint64_t lost_usec; /* when `up` was last cleared; boot-time clock */
+	uint64_t events_usec; /* when `events` was opened; boot-time clock */
+	unsigned breaks;      /* failures other than timeouts, which may have ended other streams */
+	uint64_t lost_usec;   /* when `up` was last cleared; boot-time clock */
 	struct http_request *ping;
 	uint64_t silent_usec;	   /* since when it has answered nothing; boot-time clock, or 0 */
 	unsigned unanswered_polls; /* health polls since the engine last answered */

@@ -662,6 +662,29 @@ static void lost_before_start(void)
 	world_end();
 }
 
+static void rotated_events(void)
+{
+	engine.podman = true;
+	world_with_web(RUNNING);
+	pass(SECOND);
+	engine.hold = "/containers/json";
+	fake_end(awaited("/events"), 0, 200);
+	ok(agentd->engine->up && !agentd->engine->breaks,
+	   "a complete end of Podman's event stream is no outage");
+	ok(pending("/events") && pending("/containers/json"),
+	   "the stream is opened again, and the containers are listed");
+	fake_end(awaited("/events"), 0, 200);
+	ok(!agentd->engine->up, "a stream that ends again at once is an outage");
+	world_end();
+
+	engine.podman = true;
+	world_with_web(RUNNING);
+	pass(SECOND);
+	fake_end(awaited("/events"), -EPIPE, 200);
+	ok(agentd->engine->breaks, "and so is one that breaks off");
+	world_end();
+}
+
 int main(void)
 {
 	events();
@@ -669,6 +692,7 @@ int main(void)
 	changed_container();
 	image_commands();
 	unusual_answers();
+	rotated_events();
 	orders_of_commands();
 	restart_policies();
 	taken_names();
