@@ -27,7 +27,7 @@
 
 struct agentd;
 
-/* --- engine.c: requests to the container engine */
+/* --- engine.c: the connection to the container engine */
 struct engine_answer {
 	int error;	    /* negative errno: the engine did not answer; its state is unknown */
 	int status;	    /* HTTP status; 0 if `error` is set */
@@ -104,6 +104,8 @@ struct engine {
 	/* Requests that could not be sent; they fail in the next loop iteration. */
 	struct engine_requests unsent;
 	struct deferred *answer_unsent;
+	/* Called if a request gets no answer while the engine is `up`. */
+	void (*take_failure)(struct engine *engine, const struct engine_answer *answer);
 	struct strbuf line; /* incomplete last line of the event stream */
 	struct timer *timer;
 };
@@ -112,6 +114,16 @@ int engine_new(struct agentd *agentd, const char *address, const struct engine_o
 /* Returns 0, or a negative errno with `failure` set. */
 int engine_check_address(const char *address, struct failure *failure);
 void engine_free(struct engine *engine);
+/* Marks the engine as unreachable and starts to reconnect. */
+void engine_lost(struct engine *engine, const char *why);
+/* Whether the engine is not `up`, but is expected to be in a moment: it is only slow, or its
+ * connection has just been closed. */
+bool engine_is_returning(const struct engine *engine);
+/* Sends a ping, or increments `unanswered_polls` if the previous ping is still pending. */
+void engine_ping(struct engine *engine);
+json_t *engine_status(const struct engine *engine);
+
+/* --- engine-request.c: requests to the container engine */
 /* Sends a request; `path` may omit the API version. Unless the request is cancelled, `fn` is called
  * once, after this function has returned. `body` is borrowed. */
 void engine_ask(struct engine *engine, const char *method, const char *path, const json_t *body,
@@ -133,11 +145,11 @@ void engine_http(struct engine *engine, const char *path, const struct http_opti
 /* POSTs the first `size` bytes of a tar archive. The caller owns `file` and keeps it open. */
 void engine_upload(struct engine *engine, const char *path, int file, uint64_t size, uint64_t usec,
 		   engine_fn fn, void *userdata, struct engine_request **ret);
-/* Marks the engine as unreachable and starts to reconnect. */
-void engine_lost(struct engine *engine, const char *why);
-/* Whether the engine is not `up`, but is expected to be in a moment: it is only slow, or its
- * connection has just been closed. */
-bool engine_is_returning(const struct engine *engine);
+/* Returns the URL of a path, with the API version that it needs. The caller frees the result. */
+char *engine_url(const struct engine *engine, const char *path);
+/* The callback of `answer_unsent`. It completes an unsent request with an HTTP error rather than a
+ * connection error, because the engine may still be reachable. */
+void engine_answer_unsent(void *userdata);
 /* Takes ownership of `message`, an engine error. If the error is a full disk, adds the machine's
  * name and a hint. The caller owns the result. */
 char *engine_disk_message(const struct engine *engine, char *message);
@@ -145,9 +157,6 @@ char *engine_disk_message(const struct engine *engine, char *message);
 /* Returns that step if the reason (may be NULL) quotes ENOSPC from the engine or libc, or else
  * NULL. */
 const char *engine_disk_hint(const char *reason);
-/* Sends a ping, or increments `unanswered_polls` if the previous ping is still pending. */
-void engine_ping(struct engine *engine);
-json_t *engine_status(const struct engine *engine);
 
 /* --- image-ids.c: the engine's own ids of images that the cluster knows by another id */
 struct image_ids {

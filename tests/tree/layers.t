@@ -48,7 +48,7 @@ cat >>"$work/table" <<'END'
 impure bus lib/bus/bus*.c lib/bus/handoff.c lib/daemon/daemon.c nats*
 impure bus lib/store/stream.c lib/store/stream-follow.c lib/store/stream-manage.c lib/store/stream-health.c
 impure bus lib/store/bucket.c lib/store/cas.c lib/store/projection.c lib/store/*lease*.c lib/store/keyring-read.c
-impure engine agentd/engine/engine.c lib/base/http.c lib/base/curl.c curl_*
+impure engine agentd/engine/engine.c agentd/engine/engine-request.c lib/base/http.c lib/base/curl.c curl_*
 impure timer lib/base/loop.c sd_event_*
 impure log lib/base/log.c sd_journal_*
 END

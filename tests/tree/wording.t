@@ -27,7 +27,7 @@ is "$(literal_steps "$work/sample.c")" "$work/sample.c" 'and so is a literal ste
 
 # These texts are written by the container engine, nats-server, curl and wget.
 cat >"$work/foreign" <<'END'
-agentd/engine/engine.c: "volume already exists"
+agentd/engine/engine-request.c: "volume already exists"
 agentd/engine/engine.h: "is already in use"
 agentd/engine/expand.c: "exec: "
 agentd/engine/expand.c: "executable"

@@ -6,14 +6,15 @@
  * Each step is selected by one byte: an answer (valid, corrupted or arbitrary), a piece of a
  * stream, a command from the bus, an answer of the store, the end of an iteration, a timer.
  *
- * covers: agentd/engine/engine.c agentd/adopt.c agentd/instance/control.c
- * agentd/instance/control-engine.c agentd/engine/container.c agentd/engine/container-read.c
- * agentd/list.c agentd/image/images.c agentd/logs.c agentd/deploy/run.c agentd/network/network.c
- * agentd/instance/prober.c agentd/engine/lines.c agentd/facts/states.c agentd/facts/facts.c
- * agentd/facts/facts-judge.c agentd/bus.c agentd/agentd.c agentd/deploy/commands.c
- * agentd/deploy/admission.c agentd/deploy/heads.c agentd/deploy/abort.c agentd/locks/aborting.c
- * agentd/locks/locks.c agentd/facts/records.c agentd/volume/volumes.c agentd/deploy/query.c
- * agentd/engine/conflicts.c agentd/engine/container-mounts.c agentd/instance/control-exit.c
+ * covers: agentd/engine/engine.c agentd/engine/engine-request.c agentd/adopt.c
+ * agentd/instance/control.c agentd/instance/control-engine.c agentd/engine/container.c
+ * agentd/engine/container-read.c agentd/list.c agentd/image/images.c agentd/logs.c
+ * agentd/deploy/run.c agentd/network/network.c agentd/instance/prober.c agentd/engine/lines.c
+ * agentd/facts/states.c agentd/facts/facts.c agentd/facts/facts-judge.c agentd/bus.c
+ * agentd/agentd.c agentd/deploy/commands.c agentd/deploy/admission.c agentd/deploy/heads.c
+ * agentd/deploy/abort.c agentd/locks/aborting.c agentd/locks/locks.c agentd/facts/records.c
+ * agentd/volume/volumes.c agentd/deploy/query.c agentd/engine/conflicts.c
+ * agentd/engine/container-mounts.c agentd/instance/control-exit.c
  *
  * options: -max_len=240 -len_control=0 */
 #include <ifaddrs.h>
