@@ -350,6 +350,19 @@ static void add_line(struct log_merge *merge, const struct kept_log *log,
 		progress->message = steal(text);
 }
 
+/* Passes over the sent lines that precede this line, if the saved log lacks the beginning of the
+ * line's second. */
+static void skip_lost_lines(struct part *part, uint64_t hash)
+{
+	const struct kept_log *log = part->log;
+	struct sent_lines *sent = &part->sent;
+
+	if (sent->next || !log->loss || log->lost_until_usec < sent->usec - 1)
+		return;
+	while (sent->next < sent->end && sent->hashes[sent->next] != hash)
+		sent->next++;
+}
+
 /* Omits a line that was already sent. After the removal of a container, its follower continues in
  * the saved log. Podman 4 gives that log only whole seconds, so the last second is read again. The
  * texts are compared, because a rotation may have deleted the beginning of that second. */
@@ -363,10 +376,12 @@ static void add_line_once(struct log_merge *merge, struct part *part)
 		free(sent->hashes);
 		*sent = (struct sent_lines){ .usec = line->usec };
 	}
-	if (part->log->kind != KEPT_LIVE && sent->next < sent->end &&
-	    sent->hashes[sent->next] == hash) {
-		sent->next++;
-		return;
+	if (part->log->kind != KEPT_LIVE) {
+		skip_lost_lines(part, hash);
+		if (sent->next < sent->end && sent->hashes[sent->next] == hash) {
+			sent->next++;
+			return;
+		}
 	}
 	if (sent->count < SENT_LINES_MAX)
 		*array_add(sent->hashes, sent->count) = hash;

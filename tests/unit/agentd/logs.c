@@ -258,6 +258,25 @@ static void whole_seconds(void)
 	world_end();
 }
 
+/* The saved log begins in the middle of the lines that a follower has got with its last second. */
+static void saved_part_of_second(void)
+{
+	const char *rest = NULL;
+
+	begin_whole_seconds();
+	says_in_whole_second("last-one");
+	says_in_whole_second("last-two");
+	ask_page("s", 1, FOLLOW_LAST);
+	pass(2 * SECOND);
+	fake_end(awaited("follow=1"), 0, 200);
+	for (size_t i = 0; i + 1 < n_written; i++)
+		written[i].instance = NULL;
+	rest = pages_after_removal(2, FOLLOW_LAST);
+	is_int((long long)count(rest, "last-two"), 0,
+	       "a line is not repeated if a rotation has deleted an earlier one of its second");
+	world_end();
+}
+
 static void follower_falls_behind(void)
 {
 	_cleanup_(strbuf_clear) struct strbuf frame = STRBUF_INIT;
@@ -450,6 +469,7 @@ int main(void)
 	selection();
 	paging();
 	whole_seconds();
+	saved_part_of_second();
 	follower_falls_behind();
 	eviction();
 	losses();
