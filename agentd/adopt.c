@@ -184,11 +184,17 @@ void adopt_begin(struct agentd *agentd)
 		   &agentd->adopting);
 }
 
+/* Returns the engine's time of the event, or 0. */
+static int64_t event_nsec(const json_t *event)
+{
+	return json_integer_value(json_object_get(event, "timeNano"));
+}
+
 /* Whether an exit event may predate the container's last start. Events and answers are not ordered:
  * Podman 5.4 can deliver a stop event after it has answered the next start request. */
 static bool may_be_stale(const struct control *control, const json_t *event)
 {
-	json_int_t nanoseconds = json_integer_value(json_object_get(event, "timeNano"));
+	const int64_t nanoseconds = event_nsec(event);
 	uint64_t started;
 
 	return !control->started_at ||
@@ -216,7 +222,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 		control_inspect(control);
 		return;
 	}
-	control_count_exit(control);
+	control_count_exit(control, event_nsec(event));
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code);

@@ -124,23 +124,25 @@ static void on_engine_up(struct agentd *agentd)
 	update_status(agentd);
 }
 
-static void mark_events_missed(struct agentd *agentd)
-{
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
-		((struct control *)i->value)->events = EVENTS_MISSED;
-	freezer_engine_lost(agentd->freezer);
-}
-
 static void on_engine_down(struct agentd *agentd)
 {
 	client_wake_all(agentd);
-	mark_events_missed(agentd);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
+		((struct control *)i->value)->events = EVENTS_MISSED;
+	freezer_engine_lost(agentd->freezer);
 	commands_poll(agentd->commands);
 }
 
+/* Judges the exits as after a restart of agentd, because the engine has stopped no container. */
 static void on_missed_events(struct agentd *agentd)
 {
-	mark_events_missed(agentd);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		struct control *control = i->value;
+
+		if (control->events == EVENTS_SEEN)
+			control->events = EVENTS_UNKNOWN;
+	}
+	freezer_engine_lost(agentd->freezer);
 	adopt_begin(agentd);
 }
 

@@ -216,7 +216,7 @@ void control_restarted(struct control *control, int64_t exits)
 	control->exit_seen = false;
 }
 
-void control_count_exit(struct control *control)
+void control_count_exit(struct control *control, int64_t nsec)
 {
 	struct instance *fact = control->fact;
 
@@ -224,6 +224,9 @@ void control_count_exit(struct control *control)
 	    (fact->state != INSTANCE_READY && fact->state != INSTANCE_UNREADY) ||
 	    freezer_knows(control->agentd->freezer, control->container))
 		return;
+	if (nsec && nsec <= control->exit_nsec)
+		return;
+	control->exit_nsec = MAX2(control->exit_nsec, nsec);
 	fact->recent_exits++;
 	facts_touch(control->agentd->facts, fact);
 	timer_arm(control->quiet, INSTANCE_QUIET_USEC);
@@ -233,6 +236,7 @@ void control_on_quiet(void *userdata)
 {
 	struct control *control = userdata;
 
+	control->exit_nsec = 0;
 	control->fact->recent_exits = 0;
 	facts_touch(control->agentd->facts, control->fact);
 }

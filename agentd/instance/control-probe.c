@@ -37,7 +37,7 @@ static void restart(struct control *control, const char *cause)
 	fact->exit_code = -1;
 	reason = xasprintf("restarted after %s", fact->ended);
 	log_warning("%s: %s", fact->id, reason);
-	control_count_exit(control);
+	control_count_exit(control, 0);
 	facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
 	records_set_flag(control->agentd->records, fact->id, RECORD_RESTARTING, true);
 	control_expect_return(control);

@@ -660,8 +660,11 @@ void control_continue(struct control *control)
 	/* The engine's events may have been missed. */
 	control->own_start = false;
 	control->process = PROCESS_UNKNOWN;
-	if (control_is_busy(control))
+	if (control_is_busy(control)) {
+		/* Inspects afterwards, because the pending answer may predate a missed exit. */
+		control->inspect_again |= control->container != NULL;
 		return;
+	}
 	control->ending = false;
 	control->inspect_again |= control->container && control_is_barred(control);
 	if (control->want != WANT_RUN || control->start_wanted || control->halt_wanted)

@@ -177,7 +177,8 @@ struct control {
 	uint64_t oom_usec;   /* the last OOM event since the start, boot-time clock; 0: none */
 	bool exit_seen;	     /* `ended` of the fact describes the exit before the next start */
 	struct timer *hold;  /* resets `returning` of the fact */
-	struct timer *quiet; /* resets `recent_exits` of the fact */
+	struct timer *quiet; /* resets `recent_exits` of the fact, and `exit_nsec` */
+	int64_t exit_nsec;   /* the engine's time of the last exit that was counted; 0: none */
 	bool hangs;	     /* the next stop does not wait for the grace period */
 	bool paused;	     /* another program has paused the container */
 	struct prober *prober;
@@ -282,8 +283,9 @@ void control_oom_flag(struct control *control, bool oom, int64_t exit_code);
 void control_forget_causes(struct control *control);
 /* Notes that the process was started again, after this many exits. */
 void control_restarted(struct control *control, int64_t exits);
-/* Counts an exit that the engine has reported, unless a program has stopped the process. */
-void control_count_exit(struct control *control);
+/* Counts an exit, unless a program has stopped the process. `nsec` is the time of the engine's
+ * event, or 0; an event that a new stream repeats is not counted again. */
+void control_count_exit(struct control *control, int64_t nsec);
 /* The function of the timer `quiet`. */
 void control_on_quiet(void *userdata);
 /* Has the gateways hold requests for an unready instance, unless it is in a crash loop. */

@@ -332,7 +332,7 @@ static void disturb(struct freeze *freeze, const char *container)
 	freeze->disturbance =
 		container ? xasprintf("container %.12s was started or resumed during the freeze",
 				      container)
-			  : xstrdup("the engine was unreachable during the freeze");
+			  : xstrdup("the engine's events were interrupted during the freeze");
 	freeze->lapsed = true;
 	freeze_end(freeze);
 }

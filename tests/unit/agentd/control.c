@@ -685,6 +685,61 @@ static void rotated_events(void)
 	world_end();
 }
 
+static void rotate_events(void)
+{
+	fake_end(awaited("/events"), 0, 200);
+	settle();
+}
+
+static void exits_around_rotation(void)
+{
+	_cleanup_free_ char *inspection = NULL;
+	uint64_t exit_usec = 0;
+	json_t *running = NULL;
+
+	engine.podman = true;
+	world_with_web("'once':true");
+	engine_die(WEB, 0);
+	pass(SECOND / 2);
+	rotate_events();
+	pass(3 * SECOND);
+	ok(facts_get(agentd->facts, WEB)->finished,
+	   "a service that runs once finishes although the events rotate after its exit");
+	world_end();
+
+	engine.podman = true;
+	world_with_web(RUNNING);
+	ask_unlock(&d1);
+	inspection = xasprintf("%s/json", engine_find(WEB)->id);
+	running = inspect(engine_find(WEB));
+	engine.hold = inspection;
+	control_inspect(control_get(agentd, WEB));
+	settle();
+	engine.quiet = true;
+	engine_die(WEB, 1);
+	engine.quiet = false;
+	rotate_events();
+	engine.hold = NULL;
+	respond(awaited(inspection), 200, running);
+	pass(30 * SECOND);
+	is(engine_state(WEB), "running",
+	   "an exit that the rotation hides is found behind a pending inspection");
+	world_end();
+
+	engine.podman = true;
+	world_with_web(RUNNING);
+	ask_unlock(&d1);
+	exit_usec = time_now_usec();
+	send_event("die", "1", exit_usec);
+	send_event("die", "1", exit_usec + 1);
+	rotate_events();
+	send_event("die", "1", exit_usec);
+	send_event("die", "1", exit_usec + 1);
+	is_int(facts_get(agentd->facts, WEB)->recent_exits, 2,
+	       "exits that the new stream repeats are counted once");
+	world_end();
+}
+
 int main(void)
 {
 	events();
@@ -693,6 +748,7 @@ int main(void)
 	image_commands();
 	unusual_answers();
 	rotated_events();
+	exits_around_rotation();
 	orders_of_commands();
 	restart_policies();
 	taken_names();
