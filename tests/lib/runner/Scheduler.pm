@@ -52,7 +52,7 @@ sub has_room {
 sub lower_priority {
 	setpriority 0, 0, $NICE_MAX;
 	open my $session, '>', '/proc/self/autogroup' or return;
-	syswrite $session, $NICE_MAX;
+	syswrite $session, $NICE_MAX or warn "cannot lower the priority of a background test: $!; it may delay the others\n";
 }
 
 # Each job has its own session, so that only the runner receives the terminal's ^C. Without `log`, the job shares the
