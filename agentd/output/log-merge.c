@@ -117,7 +117,7 @@ static void open_part(struct log_merge *merge, struct part *part)
 	TAILQ_INSERT_TAIL(&merge->open, part, link);
 }
 
-/* Tells a follower of lines that were lost before the follower had read them. */
+/* Notifies a follower of lines that were lost before the follower had read them. */
 static void add_later_gap(struct log_merge *merge, struct part *part)
 {
 	const struct kept_log *log = part->log;
