@@ -18,8 +18,11 @@ cat >"$work/slow/ssh" <<'END'
 case " $* " in *' -G '*) exit 1 ;; esac
 if [ -n "$ASKS" ]; then
 	printf 'password: ' >/dev/tty
-	timeout --foreground 6 cat /dev/tty
+	cat /dev/tty &
+	sleep 6
+	# Ends the line first, because ployzctl may draw its status as soon as no program reads the terminal.
 	echo >/dev/tty
+	kill -KILL $!
 else
 	sleep 6
 fi
