@@ -193,10 +193,12 @@ gates_make() {
 	gates=$work/gates
 	mkdir -p "$gates" "$work/gated"
 	# dev starts the daemons that are in its own directory.
-	cp "$BUILD/bin/ployzctl" "$BUILD/bin/open-store" "$work/gated/"
+	cp "$BUILD/bin/ployzctl" "$work/gated/"
 	for gated in meshd leased placerd routed dnsd agentd certd timerd ployz-volume; do
 		gate_make "$gated" "$gated" "$BUILD/bin/$gated"
 	done
+	# open-store waits too, because it reads the files that a test replaces while the store is away.
+	gate_make open-store store "$BUILD/bin/open-store"
 	gate_make nats-server '$(basename "${2-none}" .conf)' "$(command -v nats-server)"
 	PATH=$work/gated:$PATH
 }
