@@ -23,6 +23,33 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_upgrade_run = { rows, sizeof(struct remote_options), NULL };
 
+static bool replica_lags(const struct quorum_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_streams; i++) {
+		_cleanup_free_ char *problem =
+			stream_view_problem(&plan->streams[i], plan->current);
+
+		if (problem)
+			return true;
+	}
+	return false;
+}
+
+/* Every write leaves the replicas behind for a moment, so a plan with a lagging replica is read
+ * again before it is judged. */
+static int await_replicas(struct ployzctl *ctl, struct quorum_plan **plan, struct failure *failure)
+{
+	int r = 0;
+
+	for (int i = 0; r >= 0 && i < LAG_ATTEMPTS && replica_lags(*plan); i++) {
+		/* remote_quorum() reports an interruption of the pause. */
+		await_pause(ctl, LAG_PAUSE_USEC);
+		quorum_plan_free(steal(*plan));
+		r = remote_quorum(ctl, plan, failure);
+	}
+	return r;
+}
+
 /* --- conditions for health_await */
 
 /* Describes a replica that has not answered its leader within `usec`, or returns NULL. The caller
@@ -50,14 +77,18 @@ static int quorum_is_whole(struct ployzctl *ctl, const struct health_target *tar
 {
 	const int64_t waited_usec = (int64_t)(boot_now_usec() - target->since_usec);
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
+	_cleanup_free_ char *problem = NULL;
 	int r = remote_quorum(ctl, &plan, failure);
-	_cleanup_free_ char *problem = r < 0 ? NULL : quorum_problem(plan);
 
-	if (r >= 0 && !problem && plan->current->n_seats > 1 &&
-	    quorum_seat(plan->current, target->machine))
+	if (r >= 0)
+		r = await_replicas(ctl, &plan, failure);
+	if (r < 0)
+		return r;
+	problem = quorum_problem(plan);
+	if (!problem && plan->current->n_seats > 1 && quorum_seat(plan->current, target->machine))
 		problem = find_silent(plan, waited_usec, assumed_usec);
 	if (!problem)
-		return r;
+		return 0;
 	return failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
 			   "cannot continue the upgrade: %s", problem);
 }
@@ -419,36 +450,6 @@ static size_t print_plan(const struct remote *remote)
 	return count;
 }
 
-static bool replica_lags(const struct quorum_plan *plan)
-{
-	for (size_t i = 0; i < plan->n_streams; i++) {
-		_cleanup_free_ char *problem =
-			stream_view_problem(&plan->streams[i], plan->current);
-
-		if (problem)
-			return true;
-	}
-	return false;
-}
-
-/* Every write leaves the replicas behind for a moment. Returns 0, or an exit code after printing an
- * error. */
-static int await_replicas(struct remote *remote)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	for (int i = 0; i < LAG_ATTEMPTS && replica_lags(remote->plan); i++) {
-		int code = await_pause(remote->ctl, LAG_PAUSE_USEC);
-
-		if (code)
-			return code;
-		quorum_plan_free(steal(remote->plan));
-		if (remote_quorum(remote->ctl, &remote->plan, &failure) < 0)
-			return await_report(remote->ctl, &failure);
-	}
-	return 0;
-}
-
 static int upgrade(struct remote *remote, char *const *words)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -481,7 +482,13 @@ int verb_upgrade_run(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(remote_clear) struct remote remote = {
 		.ctl = ctl, .options = *(const struct remote_options *)command->options
 	};
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	char **machines = command->words[0] ? command->words : NULL;
+	const int code = remote_open(&remote);
 
-	return remote_open(&remote) ?: await_replicas(&remote) ?: upgrade(&remote, machines);
+	if (code)
+		return code;
+	if (await_replicas(ctl, &remote.plan, &failure) < 0)
+		return await_report(ctl, &failure);
+	return upgrade(&remote, machines);
 }

@@ -194,7 +194,8 @@ is "$code $(echo "$out" | grep -c 'already a member')" '0 3' 'init can be repeat
 run ctl init other ssh://root@m2
 like "$code $err" 'cannot add root@m2: it belongs to cluster shop; ' 'a member is refused for another cluster'
 run ctl upgrade run
-is "$code $(echo "$out" | grep -c 'up to date')" '0 3' 'upgrade run reaches the machines as init did'
+is "$code $(echo "$out" | grep -c 'up to date')" '0 3' 'upgrade run reaches the machines as init did' ||
+	diag "$out$err"
 on m2 ip address add 10.9.0.202/24 dev eth0
 name shop.example 10.9.0.202 m4
 ok 'risk names a host that resolves to a floating address' within 60 \
