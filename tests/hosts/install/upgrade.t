@@ -139,7 +139,8 @@ run ctl upgrade run --nats-server --yes m1
 like "$code $err" '^6 .*cannot change the nats-server of machine m1: it runs a store' 'a store cannot come first'
 load_start
 ok 'one machine changes' ctl upgrade run --nats-server --yes m6=root@m6
-run ctl doctor
+# The daemons of m6 may not have replaced their consumers yet, which doctor would report first.
+within 60 eval 'run ctl doctor; echo "$out" | head -n 1 | grep -q "different series"'
 like "$code $out" "^1 .*different series.*: $older on machines .*; $newer on machine m6" '  which doctor reports'
 # shellcheck disable=SC2086 # a list of machines
 run ctl upgrade run --nats-server --yes $ALL
