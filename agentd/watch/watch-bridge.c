@@ -32,6 +32,14 @@ static const char *repair_command(const struct agentd *agentd)
 	return agentd->engine->podman ? "podman network reload --all" : "systemctl restart docker";
 }
 
+/* A fact keeps its state and its address through a reboot or a restart, so it does not show whether
+ * the engine has set up the container's network. */
+static bool is_running(const struct control *control)
+{
+	return control->want == WANT_RUN && control->started_usec && !control->ended &&
+	       !control->start_wanted;
+}
+
 /* Podman has a bridge only while a running container is attached to it. */
 static bool is_expected(const struct agentd *agentd)
 {
@@ -44,7 +52,7 @@ static bool is_expected(const struct agentd *agentd)
 		const struct instance *fact = control->fact;
 
 		if ((fact->state == INSTANCE_READY || fact->state == INSTANCE_UNREADY) &&
-		    control->want == WANT_RUN && !control->ended && fact->address &&
+		    is_running(control) && fact->address &&
 		    address_is_on(agentd->network.address, fact->address))
 			return true;
 	}

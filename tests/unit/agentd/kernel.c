@@ -529,6 +529,21 @@ static void podman_bridge(void)
 	lacks_part(problems_after(2), "bridge", "Podman needs no bridge without containers");
 	start_web(RUNNING);
 	has_part(problems_after(2), "run `podman network reload --all`", "but with a running one");
+	ask_unlock(&d1);
+	engine.hold = "/start";
+	engine_die(WEB, 1);
+	pass(5 * SECOND);
+	ok(pending("/start"), "the container has exited, and its start is slow");
+	lacks_part(problems_after(2), "bridge", "a container that is being started needs none yet");
+	engine.hold = NULL;
+	pass(60 * SECOND);
+	has_part(problems_after(2), "bridge ployz0 missing", "but it does after the start");
+	engine.hold = WEB "/json";
+	agentd_restart();
+	lacks_part(problems_after(2), "bridge", "a new agentd first inspects the container");
+	engine.hold = NULL;
+	pass(60 * SECOND);
+	has_part(problems_after(2), "bridge ployz0 missing", "and then reports the bridge");
 	world_end();
 }
 
