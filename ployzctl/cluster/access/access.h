@@ -98,8 +98,9 @@ char **logins_older(const struct keyring *keyring);
 /* Waits until the buses have the operator's record, and warns of those that do not.
  */
 void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, const char *name);
-/* Like logins_await_operator(), for all operators and only the session's bus. */
-void logins_await_restored(struct ployzctl *ctl);
+/* Like logins_await_operator(), for all operators and only the session's bus, which may restart for
+ * them and would then refuse the next command. The warning calls the operators `what`. */
+void logins_await_own_bus(struct ployzctl *ctl, const char *what);
 extern const struct verb_options options_operator_rotate;
 int verb_operator_rotate(struct ployzctl *ctl, const struct command *command);
 

@@ -91,7 +91,7 @@ void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, 
 			      late, name);
 }
 
-void logins_await_restored(struct ployzctl *ctl)
+void logins_await_own_bus(struct ployzctl *ctl, const char *what)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -105,9 +105,8 @@ void logins_await_restored(struct ployzctl *ctl)
 	late = await_buses(ctl, machines, subject);
 	if (late)
 		terminal_line(stderr,
-			      "warning: the bus of %s has not confirmed the restored operators; "
-			      "run `ployzctl doctor`",
-			      late);
+			      "warning: the bus of %s has not confirmed %s; run `ployzctl doctor`",
+			      late, what);
 }
 
 /* --- operator rotate */

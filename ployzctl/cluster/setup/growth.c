@@ -1,4 +1,5 @@
 /* Reports where the store runs after a join, which may have migrated the store. */
+#include "ployzctl/cluster/access/access.h"
 #include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/cluster/store/store.h"
 
@@ -54,6 +55,7 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 		status = json_object_get(answer, "quorum");
 		if (answer && !json_is_true(json_object_get(status, "growing")) &&
 		    !is_arriving(ctl, answer)) {
+			logins_await_own_bus(ctl, "the cluster's operators");
 			report(ctl, machines, status);
 			return EXIT_DONE;
 		}

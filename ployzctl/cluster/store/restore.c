@@ -245,8 +245,7 @@ static int run(struct restore *restore, bool yes)
 	code = quorum_task_run(&task);
 	if (code != EXIT_DONE)
 		return code;
-	/* The bus may restart for the backup's operators, and would refuse the next command. */
-	logins_await_restored(restore->ctl);
+	logins_await_own_bus(restore->ctl, "the restored operators");
 	terminal_line(stderr, "backup restored; deploy %s, then make a new backup",
 		      restore->new_machine ? "each namespace again"
 					   : "each namespace that has changed since the backup");
