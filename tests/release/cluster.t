@@ -27,16 +27,17 @@ ctl() { # ctl MACHINE VERB…: runs the ployzctl that is installed on the machin
 	on "$ctl_machine" ployzctl "$@"
 }
 
-# released_ctl MACHINE VERB…: the same after a release has changed its operators. A release can report such a change just
-# before it restarts its bus, so the command is repeated while it cannot connect.
-released_ctl() {
-	within 30 reaches_bus "$@"
-	echo "$out$err"
-	return "$code"
+# release_operator VERB…: changes the operators with the release on m1. A release can report such a change after it has
+# requested a restart of its bus, which would cut off the next command, so this also waits for that restart.
+release_operator() {
+	ctl m1 operator "$@" && within 60 has_bus_restarted && within 60 ctl m1 operator ls
 }
-reaches_bus() {
-	run ctl "$@"
-	! echo "$err" | grep -q '^ployzctl: cannot connect to the bus at '
+
+# Whether the bus of m1 has started after meshd's last request for a restart, if there is one.
+has_bus_restarted() {
+	on m1 test -e /run/ployz/restart/nats || return 0
+	bus_start=$(on m1 systemctl show --timestamp=us+utc --value --property=ExecMainStartTimestamp ployz-nats) || return
+	[ "$(date --date="$bus_start" +%s%N)" -gt "$(on m1 date --reference=/run/ployz/restart/nats +%s%N)" ]
 }
 
 put() { # put MACHINE FILE: writes standard input to the file /root/FILE.

@@ -31,12 +31,12 @@ printf %s "$rows" | put m2 rows
 ok_or_bail 'the volume gets data' on m2 sh -c 'docker cp /root/rows "$(docker ps --quiet --filter label=ployz.namespace=vault):/data/"'
 ok_or_bail 'the service reads the data' within 30 serves vault /file/data/rows "$rows"
 
-ok_or_bail 'the release adds an operator for shop' ctl m1 operator add clerk --namespaces shop --file /root/clerk.conf
-ok_or_bail 'the release adds an operator' released_ctl m1 operator add former --cluster --file /root/former.conf
-ok_or_bail 'the release removes that operator' released_ctl m1 operator rm former
+ok_or_bail 'the release adds an operator for shop' release_operator add clerk --namespaces shop --file /root/clerk.conf
+ok_or_bail 'the release adds an operator' release_operator add former --cluster --file /root/former.conf
+ok_or_bail 'the release removes that operator' release_operator rm former
 # A release can restart the bus of every machine for each of these changes, and the other buses may return later than that of m1.
 ok_or_bail 'the cluster of the release is healthy again' within 120 is_healthy
-ok_or_bail 'the release sets a policy' released_ctl m1 ns policy shop instances=20
+ok_or_bail 'the release sets a policy' ctl m1 ns policy shop instances=20
 ok_or_bail 'the release adds a region' ctl m1 region set north compute
 ok_or_bail 'the release labels a machine' ctl m1 machine label m2 disk=ssd
 printf password | put m1 password

@@ -35,10 +35,10 @@ runs_once 'in the release' m1
 
 ok_or_bail 'the release adds an alert' ctl m1 alert add hook --webhook http://m6:8080/append/alert/root/alerts
 ok_or_bail 'the release sends it' ctl m1 alert test hook
-ok_or_bail 'the release adds a read-only operator' ctl m1 operator add auditor --read-only --file /root/auditor.conf
-ok_or_bail 'the release adds an operator with a pattern' released_ctl m1 operator add movers --namespaces 'moved-*' --file /root/movers.conf
+ok_or_bail 'the release adds a read-only operator' release_operator add auditor --read-only --file /root/auditor.conf
+ok_or_bail 'the release adds an operator with a pattern' release_operator add movers --namespaces 'moved-*' --file /root/movers.conf
 
-ok_or_bail 'the release creates a repository' released_ctl m1 offsite set sftp:root@m6:/srv/repository --ssh-key /root/.ssh/id_ed25519 \
+ok_or_bail 'the release creates a repository' ctl m1 offsite set sftp:root@m6:/srv/repository --ssh-key /root/.ssh/id_ed25519 \
 	--recovery-file /root/shop.recovery --cron "$LEAP_DAY" --keep last=9
 ok_or_bail 'the release makes an off-site backup' ctl m1 schedule run offsite
 release_backup_time=$(ctl m1 --json offsite ls | field time)
