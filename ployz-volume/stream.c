@@ -149,12 +149,12 @@ static int passes_open(const struct volume_job *job, const char *volume, struct 
 	return r < 0 ? fail_errno(failure, -r, "prepare the pass") : 0;
 }
 
-/* Returns false if there is no base. */
+/* Returns false if there is no base. This ioctl may return 1 when it succeeds. */
 static bool describe_base(const struct passes *passes, struct btrfs_ioctl_get_subvol_info_args *ret)
 {
 	_cleanup_close_ int fd = subvolume_open(passes->fd, BASE_SNAPSHOT);
 
-	return fd >= 0 && ioctl(fd, BTRFS_IOC_GET_SUBVOL_INFO, ret) == 0 &&
+	return fd >= 0 && ioctl(fd, BTRFS_IOC_GET_SUBVOL_INFO, ret) >= 0 &&
 	       (ret->flags & BTRFS_ROOT_SUBVOL_RDONLY);
 }
 
