@@ -47,8 +47,8 @@ lists_nested() {
 	ctl volume ls shop 2>&1 | grep -q 'inner: it is a nested subvolume'
 }
 
-has_no_bases() {
-	[ -z "$(find "$pool" -mindepth 2 -maxdepth 2 -name '.base.*')" ]
+has_bases() { # has_bases COUNT
+	[ "$(find "$pool" -mindepth 2 -maxdepth 2 -name '.base.*' | wc -l)" -eq "$1" ]
 }
 
 used_mb() {
@@ -98,6 +98,8 @@ received_bytes() {
 ballast shop $((MB * 1024))
 succeeds volume standby shop/data --on m1
 standby_has_ballast
+# Each machine keeps its base after the command has ended.
+within 30 has_bases 2 || wrong "the pools have $(ls -A "$pool"/*)"
 perl -e 'open my $file, "+<", $ARGV[0] or die "$!\n";
 	for (my $page = 0; $page < (-s $file) / 8192; $page += 100) { seek $file, $page * 8192, 0; print $file "x" x 8192 }' \
 	"$pool/$(live shop)/ballast"
@@ -109,7 +111,7 @@ diag "the refresh of $MB MB with 1 % changed has sent $sent bytes"
 standby_has_ballast
 succeeds volume show shop/data && said 'standby on m1: made by the file system'
 succeeds volume rm shop/data standby --yes
-within 30 has_no_bases || wrong "the pools have $(ls -A "$pool"/*)"
+within 30 has_bases 0 || wrong "the pools have $(ls -A "$pool"/*)"
 ballast shop 4096
 case_result 'a btrfs standby is refreshed with what has changed' "$work/out"
 
