@@ -48,6 +48,11 @@ has_one_tree() {
 	[ "$(find "$lab/$machine/state/agentd/files" -maxdepth 1 -name 'system.*' | wc -l)" = 1 ]
 }
 
+# Fails if a file was not read, as when agentd renames a temporary one during the search.
+search_secret() {
+	grep -rl hunter2 "$lab"/m?/state "$lab"/m?/log >"$work/found" 2>&1 || [ $? = 1 ]
+}
+
 echo '{"word": "hunter2", "none": ""}' | on m1 secret set system/all >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 revision=1
 for each in docker podman; do
@@ -79,5 +84,6 @@ for each in docker podman; do
 	run ployzctl deploy -f "$work/app.yaml"
 	like "$out$err" 'the program of its command is missing' 'an expanded program is not quoted'
 done
-is "$(grep -rl hunter2 "$lab"/m?/state "$lab"/m?/log 2>&1)" '' 'no state file or log has the secret'
+happens 10 search_secret
+is "$(cat "$work/found")" '' 'no state file or log has the secret'
 done_testing
