@@ -23,7 +23,7 @@ struct work {
 	bool may_work;		   /* the lease is held, and the clock agrees with the store's */
 	struct attempt_run *run;
 	bool clock_differs;  /* by more than an hour from that of the store */
-	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last poll */
+	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME when last read */
 	struct lego_program lego;
 	bool lacks_lego; /* an order is due, and this machine cannot place it */
 };
@@ -81,6 +81,8 @@ static void on_clock(const struct failure *failure, const struct stream_entry *e
 
 	work->clock = NULL;
 	work->clock_differs = llabs(offset_s) > HOUR_S;
+	/* The next poll then sees a correction, even if no poll has seen the wrong time. */
+	work->offset_usec = clock_offset_usec();
 	work->may_work = !failure && !work->clock_differs;
 	work->task->fresh_usec = boot_now_usec();
 	if (!work->may_work) {

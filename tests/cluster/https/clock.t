@@ -35,6 +35,8 @@ has_true_start() {
 }
 
 set_clock +0
+# The last check needs two commands within a second.
+need_priority
 lab_program=$work/faked
 engine_kept
 lab_start 1 --engine "$work/engine"
@@ -58,5 +60,15 @@ ok 'the start of a problem follows the correction' within 5 has_true_start
 mv "$work/certd" "$lab/m1/state/certd"
 ctl cert ca >"$work/trusted.pem"
 ok 'certd continues as soon as the clock is right' within 20 served shop.localhost
+wait $rotation_pid
+
+# certd looks at the clock once a second, so it usually misses an error that is corrected as soon as it is reported.
+set_clock -400d
+ctl cert rotate --yes >"$work/out" 2>&1 &
+rotation_pid=$!
+within 30 has_problem 'obtains no certificates' || bail 'certd does not report the clock'
+set_clock +0
+ctl cert ca >"$work/trusted.pem"
+ok 'also if the clock was wrong only for a moment' within 20 served shop.localhost
 wait $rotation_pid
 done_testing
