@@ -108,9 +108,11 @@ static void on_stale(_unused_ bool stale, void *userdata)
 	changed(userdata);
 }
 
+/* A follower may attach again without becoming stale. on_supply() has then left out its update, and
+ * only this call reports that the view is live again. */
 static void on_checked(void *userdata)
 {
-	deferred_schedule(((struct certd *)userdata)->advance);
+	changed(userdata);
 }
 
 void follow_start(struct certd *certd)
