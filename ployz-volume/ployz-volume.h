@@ -331,12 +331,12 @@ void rsync_add_path(FILE *paths, const char *path);
 struct verdict {
 	int error;     /* the first errno that a changing file does not explain, or 0 */
 	char *message; /* the line with `error`, or else the last line that may explain a failure */
-	bool abandoned; /* rsync has given up because a directory changed while it was listed */
+	const char *abandoned; /* the change that has made rsync give up, or NULL */
 };
 void verdict_read(struct verdict *verdict, const char *line);
 #define VERDICT_ABANDONED (-ERESTART)
 /* Judges a pass by its messages and a wait status. Sets `failure` and returns VERDICT_ABANDONED if
- * only a changing directory has ended rsync early. */
+ * only a change of the volume has ended rsync early. */
 int verdict_judge(const struct verdict *verdict, int status, struct failure *failure);
 /* Returns the next step after an errno, or NULL. */
 const char *verdict_hint(int error);

@@ -78,7 +78,10 @@ void verdict_read(struct verdict *verdict, const char *line)
 
 	/* rsync has listed a file, but has not found the file's parent as a directory. */
 	if (str_starts(text, "ABORTING due to invalid path from sender: "))
-		verdict->abandoned = true;
+		verdict->abandoned = "a directory of the volume changed while rsync listed it";
+	/* rsync has sent a changed file again, and then reports the file's other names too late. */
+	if (str_starts(text, "Invalid packet at end of run "))
+		verdict->abandoned = "a file with several names changed while rsync read it";
 	if (verdict->error || is_race(text, error) || !text[0])
 		return;
 	/* The last line only names the exit code. */
@@ -101,8 +104,8 @@ int verdict_judge(const struct verdict *verdict, int status, struct failure *fai
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
 				   "rsync was killed by signal %d", WTERMSIG(status));
 	if (verdict->abandoned && (!error || error == EPIPE || error == ECONNRESET)) {
-		failure_set(failure, FAILURE_FAILED, "repeat the command",
-			    "a directory of the volume changed while rsync listed it");
+		failure_set(failure, FAILURE_FAILED, "repeat the command", "%s",
+			    verdict->abandoned);
 		return VERDICT_ABANDONED;
 	}
 	if (!error && (code == RSYNC_SOCKET || code == RSYNC_STREAM))

@@ -130,7 +130,22 @@ is $? 0 'a file becomes a FIFO: and succeeds'
 ok 'a file becomes a FIFO: the next pass succeeds' copy_pass "$disk/fifo" "$disk/fifo-copy"
 ok 'a file becomes a FIFO: and loses nothing' same_trees "$disk/fifo" "$disk/fifo-copy"
 
-# --- rsync gives up because a directory changes while it is listed
+# --- rsync gives up because the volume changes
+
+# rsync reads the file again after it has become shorter. The pass is not the first, so it compresses the zeros that replace the rest.
+mkdir "$disk/linked" "$disk/linked-copy"
+BLOCKS=false early_pass "$disk/linked" "$disk/linked-copy" >"$work/pass" || bail 'cannot copy an empty volume'
+head -c 8M /dev/urandom >"$disk/linked/file"
+ln "$disk/linked/file" "$disk/linked/other"
+BLOCKS=false early_pass "$disk/linked" "$disk/linked-copy" 200000 >"$work/pass" &
+passing=$!
+within 30 grep -Eq '^2 .*"done_bytes":[0-9]{5}' "$work/pass" || bail 'the pass does not begin'
+truncate -s 1000 "$disk/linked/file"
+wait $passing
+is $? 0 'a file with two names shrinks: an early pass succeeds'
+like "$(grep -v '"running"' "$work/pass")" '^1 .*"ended_early":true' 'a file with two names shrinks: the pass reports its early end'
+BLOCKS=false ok 'a file with two names shrinks: the next pass succeeds' copy_pass "$disk/linked" "$disk/linked-copy"
+ok 'a file with two names shrinks: and loses nothing' same_trees "$disk/linked" "$disk/linked-copy"
 
 # A real race hits only some passes. While the volume has the file `race`, this program copies nothing and ends as rsync does then.
 cat >"$disk/racing-rsync" <<'END'

@@ -41,6 +41,8 @@ static const struct {
 	{ "a file whose directory was replaced",
 	  "2026/01/01 00:00:00 [2] ABORTING due to invalid path from sender: volume/a/b", 2,
 	  "changed while rsync listed it" },
+	{ "a file with several names that was read again",
+	  "Invalid packet at end of run (4) [sender]", 2, "changed while rsync read it" },
 	{ "a closed stream", "rsync: connection unexpectedly closed (9 bytes received so far)", 12,
 	  "unexpectedly closed" },
 };
