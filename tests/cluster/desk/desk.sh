@@ -100,6 +100,20 @@ revision() {
 	on "$observer" --json ns show desk | jq .revision
 }
 
+# enlarge_mesh_buffers MACHINE: gives the UDP sockets of wireguard-go 7 MB, which its newer versions request themselves. The
+# spare copy of an image overflows the default size, and a lost SYN holds a request for a second. The kernel's WireGuard has
+# no such buffer.
+enlarge_mesh_buffers() {
+	# shellcheck disable=SC2016 # a Perl program
+	inside "$1" perl -MSocket -e '
+		my ($PIDFD_OPEN, $PIDFD_GETFD, $SO_RCVBUFFORCE, $BYTES) = (434, 438, 33, 7 << 20);
+		for (qx(ss -Huanp)) {
+			my ($pid, $fd) = /"wireguard-go",pid=(\d+),fd=(\d+)/ or next;
+			open my $socket, "+<&=", syscall $PIDFD_GETFD, syscall($PIDFD_OPEN, 0 + $pid, 0), 0 + $fd, 0 or die "$!\n";
+			setsockopt $socket, SOL_SOCKET, $SO_RCVBUFFORCE, $BYTES or setsockopt $socket, SOL_SOCKET, SO_RCVBUF, $BYTES or die "$!\n";
+		}'
+}
+
 # Whether every committed instance is ready, and every gateway serves the last good release.
 serves() {
 	[ "$(on "$observer" --json ps desk | jq -r 'select(.committed) | .state' | sort -u)" = ready ] || return

@@ -21,6 +21,9 @@ apart tests/cluster/desk/desk.t
 
 need_priority
 machines_start
+for member in $members; do
+	enlarge_mesh_buffers "$member" || bail "cannot enlarge the buffers of wireguard-go on $member"
+done
 diag "$(with_engine m1 docker info --format 'Docker {{.ServerVersion}} {{.DriverStatus}}{{range .ClientInfo.Plugins}} {{.Name}}{{end}}')"
 
 steps_run tests/cluster/desk/steps
