@@ -32,7 +32,7 @@
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
-VERSION := 0.4.0
+VERSION := 0.5.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr

@@ -117,7 +117,7 @@ void daemon_free(struct daemon *daemon);
 DEFINE_CLEANUP(struct daemon, daemon_free);
 
 #ifndef PLOYZ_VERSION
-#define PLOYZ_VERSION "0.4.0"
+#define PLOYZ_VERSION "0.5.0"
 #endif
 
 #endif
