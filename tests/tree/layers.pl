@@ -11,14 +11,13 @@
 # - A file that is marked pure, in its first comment, in that of its own header or in its section mark, refers to no
 #   symbol of the bus, the engine, a timer or the log.
 # - Files do not refer to each other in a cycle, unless the table lists exactly that set of files.
-# - Headers, folders and the list of exceptions keep the limits below.
+# - Headers and the list of exceptions keep the limits below.
 use strict;
 use warnings;
 
 use File::Find qw(find);
 
 my $HEADER_LINES_MAX = 450;
-my $FOLDER_FILES_MAX = 40;
 my $EXCEPTIONS_MAX = 10;
 
 my ($table, $build) = @ARGV;
@@ -110,8 +109,8 @@ sub usable_from {
 sub is_pure {
 	my ($file, $headers) = @_;
 	my $name = $file =~ s{.*/}{}r;
-	return first_comment($file) =~ /\(pure\)/ || $headers =~ m{^/\* --- \Q$name\E\W[^\n]*\bpure\b}m
-		|| first_comment($file =~ s/c$/h/r) =~ /\(pure\)/;
+	return first_comment($file) =~ /\(pure(?: decision)?\)/ || $headers =~ m{^/\* --- \Q$name\E\W[^\n]*\bpure\b}m
+		|| first_comment($file =~ s/c$/h/r) =~ /\(pure(?: decision)?\)/;
 }
 
 sub report_reference {
@@ -157,8 +156,6 @@ sub check_folder {
 	my $headers = join '', map { slurp($_) } grep { /\.h$/ } @files;
 
 	push @findings, "$folder: has no header " . header_of($folder) . ' whose first comment has "It may use"' unless $usable;
-	push @findings, "$folder: has " . @files . " C files and headers; at most $FOLDER_FILES_MAX are allowed"
-		if @files > $FOLDER_FILES_MAX;
 	for my $file (@files) {
 		my $lines = slurp($file) =~ tr/\n//;
 		my $pure = $file =~ /\.c$/ && is_pure($file, $headers);

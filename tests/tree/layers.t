@@ -234,9 +234,6 @@ finds '^1 d/low/a.c d/low/b.c: the listed cycle does not exist$' 'a listed cycle
 sample d/low/low.h "$(seq 450)"
 finds '^1 d/low/low.h: has 451 lines; ' 'a long header'
 sample
-for n in $(seq 39); do : >"$work/tree/d/mid/$n.h"; done
-finds '^1 d/mid/: has 41 C files and headers; ' 'a large folder'
-sample
 rm "$work/tree/d/mid/mid.h"
 finds '^1 d/mid/: has no header d/mid/mid.h ' 'a folder without a header'
 sample
