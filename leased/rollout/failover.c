@@ -7,7 +7,8 @@
 #include "lib/model/rules/liveness.h"
 
 enum stage { STAGE_DAEMONS, STAGE_PEERS };
-struct failover {
+/* The requests and answers with which one phase checks that the volumes' machines are lost. */
+struct loss_check {
 	char **volumes;
 	enum stage stage;
 	struct rpc **rpcs;
@@ -31,25 +32,25 @@ char **failover_volumes(const struct deploy_request *request, const struct head 
 	return names;
 }
 
-static void drop_requests(struct failover *failover)
+static void drop_requests(struct loss_check *check)
 {
-	for (size_t i = 0; i < failover->n_rpcs; i++) {
-		rpc_clear(failover->rpcs[i]);
-		free(failover->rpcs[i]);
+	for (size_t i = 0; i < check->n_rpcs; i++) {
+		rpc_clear(check->rpcs[i]);
+		free(check->rpcs[i]);
 	}
-	free(steal(failover->rpcs));
-	failover->n_rpcs = 0;
+	free(steal(check->rpcs));
+	check->n_rpcs = 0;
 }
 
 void failover_clear(struct rollout *r)
 {
-	if (!r->failover)
+	if (!r->loss_check)
 		return;
-	drop_requests(r->failover);
-	strv_free(r->failover->volumes);
-	strv_free(r->failover->silent);
-	witnesses_clear(&r->failover->witnesses);
-	free(steal(r->failover));
+	drop_requests(r->loss_check);
+	strv_free(r->loss_check->volumes);
+	strv_free(r->loss_check->silent);
+	witnesses_clear(&r->loss_check->witnesses);
+	free(steal(r->loss_check));
 }
 
 static void ask(struct rollout *r, enum subject_id subject, const char *machine,
@@ -57,17 +58,16 @@ static void ask(struct rollout *r, enum subject_id subject, const char *machine,
 {
 	struct rpc *rpc = xcalloc(1, sizeof(*rpc));
 
-	*array_add(r->failover->rpcs, r->failover->n_rpcs) = rpc;
+	*array_add(r->loss_check->rpcs, r->loss_check->n_rpcs) = rpc;
 	rpc_ask(r, rpc, subject, machine, request, AGENT_USEC);
 }
 
-static const struct rpc *asked(const struct failover *failover, enum subject_id subject,
+static const struct rpc *asked(const struct loss_check *check, enum subject_id subject,
 			       const char *machine)
 {
-	for (size_t i = 0; i < failover->n_rpcs; i++)
-		if (failover->rpcs[i]->subject == subject &&
-		    streq(failover->rpcs[i]->machine, machine))
-			return failover->rpcs[i];
+	for (size_t i = 0; i < check->n_rpcs; i++)
+		if (check->rpcs[i]->subject == subject && streq(check->rpcs[i]->machine, machine))
+			return check->rpcs[i];
 	return NULL;
 }
 
@@ -76,18 +76,18 @@ static const struct rpc *asked(const struct failover *failover, enum subject_id 
 /* A machine that has been removed is no longer part of the mesh, and is not asked. */
 static void ask_daemons(struct rollout *r)
 {
-	struct failover *failover = r->failover;
-	const struct volume_list list = { .ns = (char *)r->ns, .volumes = failover->volumes };
+	struct loss_check *check = r->loss_check;
+	const struct volume_list list = { .ns = (char *)r->ns, .volumes = check->volumes };
 	const struct applied_request applied = { .ns = (char *)r->ns };
 
-	drop_requests(failover);
-	strv_free(steal(failover->silent));
-	failover->stage = STAGE_DAEMONS;
-	failover->repeats = false;
-	for (char **volume = failover->volumes; *volume; volume++) {
+	drop_requests(check);
+	strv_free(steal(check->silent));
+	check->stage = STAGE_DAEMONS;
+	check->repeats = false;
+	for (char **volume = check->volumes; *volume; volume++) {
 		const char *machine = head_volume(r->head, *volume, NULL)->machine;
 
-		if (!rollout_participant(r, machine) || asked(failover, SUBJECT_COPY_LIST, machine))
+		if (!rollout_participant(r, machine) || asked(check, SUBJECT_COPY_LIST, machine))
 			continue;
 		ask(r, SUBJECT_COPY_LIST, machine, &list);
 		ask(r, SUBJECT_ROUTED_APPLIED, machine, &applied);
@@ -124,8 +124,8 @@ static enum phase_result refuse_running(struct rollout *r, const char *machine, 
 
 static enum phase_result judge_daemons(struct rollout *r, const struct head_volume *record)
 {
-	struct failover *failover = r->failover;
-	const struct rpc *list = asked(failover, SUBJECT_COPY_LIST, record->machine);
+	struct loss_check *check = r->loss_check;
+	const struct rpc *list = asked(check, SUBJECT_COPY_LIST, record->machine);
 
 	if (!list)
 		return PHASE_DONE;
@@ -134,8 +134,8 @@ static enum phase_result judge_daemons(struct rollout *r, const struct head_volu
 								  record->generation))
 			       ? refuse_present(r, record)
 			       : PHASE_DONE;
-	for (size_t i = 0; i < failover->n_rpcs; i++) {
-		const struct rpc *rpc = failover->rpcs[i];
+	for (size_t i = 0; i < check->n_rpcs; i++) {
+		const struct rpc *rpc = check->rpcs[i];
 		_cleanup_free_ char *sign = NULL;
 
 		if (!streq(rpc->machine, record->machine) ||
@@ -144,7 +144,7 @@ static enum phase_result judge_daemons(struct rollout *r, const struct head_volu
 		sign = xasprintf("its %s answers", subjects[rpc->subject].owner);
 		return refuse_running(r, record->machine, sign);
 	}
-	strv_push_unique(&failover->silent, xstrdup(record->machine));
+	strv_push_unique(&check->silent, xstrdup(record->machine));
 	return PHASE_DONE;
 }
 
@@ -154,11 +154,11 @@ static enum phase_result judge_daemons(struct rollout *r, const struct head_volu
 static bool ask_witnesses(struct rollout *r)
 {
 	struct peers_request request;
-	_cleanup_(strv_freep) char **machines = witnesses_next(&r->failover->witnesses, &request);
+	_cleanup_(strv_freep) char **machines = witnesses_next(&r->loss_check->witnesses, &request);
 
 	if (!machines)
 		return false;
-	drop_requests(r->failover);
+	drop_requests(r->loss_check);
 	for (char **machine = machines; *machine; machine++)
 		ask(r, SUBJECT_PEERS, *machine, &request);
 	return true;
@@ -166,9 +166,9 @@ static bool ask_witnesses(struct rollout *r)
 
 static void begin_witnesses(struct rollout *r)
 {
-	struct witnesses *witnesses = &r->failover->witnesses;
+	struct witnesses *witnesses = &r->loss_check->witnesses;
 
-	r->failover->stage = STAGE_PEERS;
+	r->loss_check->stage = STAGE_PEERS;
 	witnesses_clear(witnesses);
 	witnesses->self = r->self;
 	for (size_t i = 0; i < r->n_participants; i++)
@@ -193,20 +193,19 @@ static enum phase_result refuse_unknown(struct rollout *r, const char *machine,
  * that machine's store needs as long to answer again. The check is therefore repeated. */
 static enum phase_result judge_witnesses(struct rollout *r)
 {
-	struct failover *failover = r->failover;
+	struct loss_check *check = r->loss_check;
 
-	for (size_t i = 0; i < failover->n_rpcs; i++)
-		witnesses_take(&failover->witnesses, failover->rpcs[i]->machine,
-			       failover->rpcs[i]->answer);
+	for (size_t i = 0; i < check->n_rpcs; i++)
+		witnesses_take(&check->witnesses, check->rpcs[i]->machine, check->rpcs[i]->answer);
 	if (ask_witnesses(r))
 		return PHASE_WAIT;
-	for (char **machine = failover->silent; *machine; machine++) {
+	for (char **machine = check->silent; *machine; machine++) {
 		_cleanup_(liveness_clear) struct liveness liveness =
-			liveness_judge(&failover->witnesses, *machine);
+			liveness_judge(&check->witnesses, *machine);
 
 		if (liveness.state == LIVENESS_LOST)
 			continue;
-		failover->repeats = true;
+		check->repeats = true;
 		if (r->now_usec - r->phase_usec < RETRY_LIMIT_USEC)
 			return PHASE_WAIT;
 		if (liveness.state == LIVENESS_ALIVE)
@@ -218,28 +217,28 @@ static enum phase_result judge_witnesses(struct rollout *r)
 
 enum phase_result failover_poll(struct rollout *r)
 {
-	struct failover *failover = r->failover;
+	struct loss_check *check = r->loss_check;
 	enum phase_result result = PHASE_DONE;
 
 	if (!r->opened || !r->head->open || !r->head->open->failover)
 		return PHASE_DONE;
-	if (!failover) {
-		r->failover = failover = xcalloc(1, sizeof(*failover));
-		failover->volumes = strv_copy(r->head->open->failover);
+	if (!check) {
+		r->loss_check = check = xcalloc(1, sizeof(*check));
+		check->volumes = strv_copy(r->head->open->failover);
 		ask_daemons(r);
-	} else if (failover->repeats) {
-		if (!rpc_is_due(failover->rpcs[0], r->now_usec, false))
+	} else if (check->repeats) {
+		if (!rpc_is_due(check->rpcs[0], r->now_usec, false))
 			return PHASE_WAIT;
 		ask_daemons(r);
 	}
-	for (size_t i = 0; i < failover->n_rpcs; i++)
-		if (rpc_await(failover->rpcs[i]))
+	for (size_t i = 0; i < check->n_rpcs; i++)
+		if (rpc_await(check->rpcs[i]))
 			return PHASE_WAIT;
-	if (failover->stage == STAGE_PEERS)
+	if (check->stage == STAGE_PEERS)
 		return judge_witnesses(r);
-	for (char **volume = failover->volumes; result == PHASE_DONE && *volume; volume++)
+	for (char **volume = check->volumes; result == PHASE_DONE && *volume; volume++)
 		result = judge_daemons(r, head_volume(r->head, *volume, NULL));
-	if (result != PHASE_DONE || !failover->silent)
+	if (result != PHASE_DONE || !check->silent)
 		return result;
 	begin_witnesses(r);
 	return PHASE_WAIT;

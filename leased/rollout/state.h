@@ -391,7 +391,7 @@ struct rollout {
 	size_t next_candidate;	/* likewise */
 	size_t next_spare, next_target; /* indexes of the copy that PHASE_SUPPLY is at */
 	struct claiming *claiming;
-	struct failover *failover;
+	struct loss_check *loss_check;
 	int releases; /* number of release appends that conflicted with another writer */
 	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */
 	uint64_t copy_after;

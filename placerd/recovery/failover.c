@@ -5,14 +5,15 @@
 #include "lib/model/rules/move-check.h"
 #include "lib/model/rules/restore-data.h"
 
-void failover_begin(struct failover *ret, struct scenario *scenario, struct namespace_view *view)
+void failover_begin(struct planned_failover *ret, struct scenario *scenario,
+		    struct namespace_view *view)
 {
 	const struct head *head = view->head;
 
-	*ret = (struct failover){ .scenario = scenario,
-				  .view = view,
-				  .machines = scenario_copies(scenario),
-				  .terms.machines = strv_copy(scenario->lost) };
+	*ret = (struct planned_failover){ .scenario = scenario,
+					  .view = view,
+					  .machines = scenario_copies(scenario),
+					  .terms.machines = strv_copy(scenario->lost) };
 	for (size_t i = 0; i < head->n_services; i++) {
 		_cleanup_free_ char *key = xasprintf("%s/%s", head->ns, head->services[i].name);
 		const char *reason = pairs_get(&scenario->input->request->skipped, key);
@@ -22,7 +23,7 @@ void failover_begin(struct failover *ret, struct scenario *scenario, struct name
 	}
 }
 
-void failover_clear(struct failover *failover)
+void failover_clear(struct planned_failover *failover)
 {
 	free(failover->machines);
 	codec_clear(&failover_terms_schema, &failover->terms);
@@ -31,7 +32,7 @@ void failover_clear(struct failover *failover)
 
 /* --- one attempt */
 
-static bool is_saved(const struct failover *failover, const struct head_service *service)
+static bool is_saved(const struct planned_failover *failover, const struct head_service *service)
 {
 	const struct offsite_saved *saved = offsite_saved_of(
 		failover->scenario->input->request->offsite, failover->view->head->ns);
@@ -42,7 +43,7 @@ static bool is_saved(const struct failover *failover, const struct head_service 
 static int plan_deploy(const struct manifest *manifest, const struct fill *fills, size_t n_fills,
 		       void *userdata, struct plan **ret, _unused_ struct failure *failure)
 {
-	struct failover *failover = userdata;
+	struct planned_failover *failover = userdata;
 	const struct head *head = failover->view->head;
 	_cleanup_(assumptions_freep) struct assumptions *assumed = codec_new(&assumptions_schema);
 
@@ -83,7 +84,7 @@ static struct restore_data data_of_copy(const struct ranked_copy *choice)
 }
 
 /* The result borrows the name of a download from `labels`. */
-static struct restore_data data_of(const struct failover *failover,
+static struct restore_data data_of(const struct planned_failover *failover,
 				   const struct lost_volume *volume, char ***labels)
 {
 	struct restore_data source = { .kind = RESTORE_DATA_EMPTY,
@@ -126,8 +127,8 @@ static struct move_survey *survey_copies(const struct scenario *scenario, const 
 
 /* Checks the copies as leased does. Adds to `taken` the size of each snapshot that could be
  * promoted but will be copied. */
-static int check_copies(const struct failover *failover, struct restore_placement *placement,
-			struct failure *failure)
+static int check_copies(const struct planned_failover *failover,
+			struct restore_placement *placement, struct failure *failure)
 {
 	const struct scenario *scenario = failover->scenario;
 	size_t count = 0;
@@ -147,7 +148,7 @@ static int check_copies(const struct failover *failover, struct restore_placemen
 	return r;
 }
 
-int failover_try(struct failover *failover, struct failure *failure)
+int failover_try(struct planned_failover *failover, struct failure *failure)
 {
 	_cleanup_free_ struct restore_data *chosen =
 		xcalloc(failover->n_volumes + 1, sizeof(*chosen));
@@ -183,7 +184,7 @@ int failover_try(struct failover *failover, struct failure *failure)
 
 /* --- the result */
 
-static bool lacks_replicas(const struct failover *failover)
+static bool lacks_replicas(const struct planned_failover *failover)
 {
 	const struct head *head = failover->view->head;
 
@@ -193,7 +194,7 @@ static bool lacks_replicas(const struct failover *failover)
 	return false;
 }
 
-static bool brings_back(const struct failover *failover)
+static bool brings_back(const struct planned_failover *failover)
 {
 	const struct head *head = failover->view->head;
 
@@ -211,7 +212,7 @@ static bool brings_back(const struct failover *failover)
 
 /* Whether the slot needs its image from the backup. With `pull: never` a deploy copies no image, so
  * only an image on the slot's own machine counts. */
-static bool needs_saved_image(const struct failover *failover, const struct plan_slot *row)
+static bool needs_saved_image(const struct planned_failover *failover, const struct plan_slot *row)
 {
 	const struct head_service *service = head_service(failover->view->head, row->service);
 	const bool copied =
@@ -223,7 +224,7 @@ static bool needs_saved_image(const struct failover *failover, const struct plan
 }
 
 /* `adapted` is NULL if the manifest stays the same. */
-static void describe(const struct failover *failover, const struct manifest *adapted,
+static void describe(const struct planned_failover *failover, const struct manifest *adapted,
 		     struct risk_deploy *deploy)
 {
 	const struct restore_placement *placement = &failover->placement;
@@ -254,7 +255,7 @@ static void add_notes(const struct restore_placement *placement, struct risk_los
 						   plan->ns, plan->volumes[i].name));
 }
 
-bool failover_commit(struct failover *failover, struct risk_loss *loss)
+bool failover_commit(struct planned_failover *failover, struct risk_loss *loss)
 {
 	struct scenario *scenario = failover->scenario;
 	const struct restore_placement *placement = &failover->placement;

@@ -165,7 +165,7 @@ static void judge_service(const struct scenario *scenario, struct risk_service *
 static bool recover_namespace(struct scenario *scenario, struct namespace_view *view,
 			      struct risk_loss *loss)
 {
-	_cleanup_(volumes_clear) struct failover failover = { 0 };
+	_cleanup_(volumes_clear) struct planned_failover failover = { 0 };
 	bool has_machine = false;
 
 	if (!scenario_concerns(scenario, view->head))

@@ -69,7 +69,7 @@ static void check_backup(const char *ns, const struct lost_volume *volume,
 static void check_namespace(struct scenario *scenario, struct namespace_view *view,
 			    struct problem_list *problems)
 {
-	_cleanup_(volumes_clear) struct failover failover = { 0 };
+	_cleanup_(volumes_clear) struct planned_failover failover = { 0 };
 	_cleanup_(risk_loss_freep) struct risk_loss *loss = codec_new(&risk_loss_schema);
 
 	failover_begin(&failover, scenario, view);

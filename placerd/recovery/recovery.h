@@ -79,7 +79,8 @@ struct lost_volume {
 	bool decided, returns;
 	char *adaptation; /* a change of the manifest that its services need, or NULL */
 };
-struct failover {
+/* The deploy of one namespace, while its copies are chosen. */
+struct planned_failover {
 	struct scenario *scenario;
 	struct namespace_view *view;
 	struct copy_holder *machines;
@@ -89,26 +90,27 @@ struct failover {
 	struct restore_placement
 		placement; /* for the volumes that return so far; without them, it has no plan */
 };
-void volumes_rank(struct failover *failover);
+void volumes_rank(struct planned_failover *failover);
 /* Gives each mounted volume its newest copy with which the deploy is accepted. */
-void volumes_choose(struct failover *failover);
+void volumes_choose(struct planned_failover *failover);
 /* Without a machine, each volume returns from its backup. */
-void volumes_choose_saved(struct failover *failover);
-void volumes_report(const struct failover *failover, struct risk_loss *loss);
+void volumes_choose_saved(struct planned_failover *failover);
+void volumes_report(const struct planned_failover *failover, struct risk_loss *loss);
 /* Also calls failover_clear(). */
-void volumes_clear(struct failover *failover);
+void volumes_clear(struct planned_failover *failover);
 
 /* --- failover.c: the deploy of one namespace */
 
-void failover_begin(struct failover *ret, struct scenario *scenario, struct namespace_view *view);
+void failover_begin(struct planned_failover *ret, struct scenario *scenario,
+		    struct namespace_view *view);
 /* Plans the deploy with the volumes that have `returns`, and sets `placement` if it is accepted.
  * Returns 0, or with `failure` -EPERM if the planner refuses it, and -ENOSPC if the copies cannot
  * be made.
  */
-int failover_try(struct failover *failover, struct failure *failure);
+int failover_try(struct planned_failover *failover, struct failure *failure);
 /* Applies the deploy, and adds it to `loss`. Returns false if it would bring nothing back. */
-bool failover_commit(struct failover *failover, struct risk_loss *loss);
-void failover_clear(struct failover *failover);
+bool failover_commit(struct planned_failover *failover, struct risk_loss *loss);
+void failover_clear(struct planned_failover *failover);
 
 /* --- loss.c */
 

@@ -42,7 +42,7 @@ static char *why_unusable(const struct ranked_copy *choice)
 	return xasprintf("only an adoption can take it; %s", step);
 }
 
-static void rank(const struct failover *failover, struct lost_volume *volume)
+static void rank(const struct planned_failover *failover, struct lost_volume *volume)
 {
 	const struct copy_search copies = { .head = failover->view->head,
 					    .volume = volume->record->name,
@@ -67,7 +67,7 @@ static bool is_mounted(const struct namespace_view *view, const struct head_volu
 	return !view->manifest || services_mount(view->manifest, record->name);
 }
 
-void volumes_rank(struct failover *failover)
+void volumes_rank(struct planned_failover *failover)
 {
 	const struct head *head = failover->view->head;
 	const struct head_volume *record = NULL;
@@ -88,7 +88,7 @@ void volumes_rank(struct failover *failover)
 	}
 }
 
-void volumes_clear(struct failover *failover)
+void volumes_clear(struct planned_failover *failover)
 {
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		struct lost_volume *volume = &failover->volumes[i];
@@ -126,7 +126,7 @@ static bool next_combination(const struct group *group)
 }
 
 /* Returns why no combination may be tried, or NULL. The caller owns the result. */
-static char *obstacle_of(const struct failover *failover, struct lost_volume *volume)
+static char *obstacle_of(const struct planned_failover *failover, struct lost_volume *volume)
 {
 	const struct pairs *skipped = &failover->terms.skipped;
 	const char *ns = failover->view->head->ns, *name = volume->record->name;
@@ -153,7 +153,7 @@ static void note_reason(struct lost_volume *volume, size_t index, const char *re
 }
 
 /* Returns NULL, or why the group does not return. The caller owns the result. */
-static char *search(struct failover *failover, const struct group *group)
+static char *search(struct planned_failover *failover, const struct group *group)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	unsigned attempts = 0, refusals = 0;
@@ -177,7 +177,8 @@ static char *search(struct failover *failover, const struct group *group)
 	return steal(failure.message);
 }
 
-static struct group group_of(const struct failover *failover, const struct lost_volume *first)
+static struct group group_of(const struct planned_failover *failover,
+			     const struct lost_volume *first)
 {
 	_cleanup_(strv_freep) char **names =
 		restore_placement_group(failover->view->manifest, first->record->name);
@@ -190,7 +191,7 @@ static struct group group_of(const struct failover *failover, const struct lost_
 	return group;
 }
 
-static void choose_group(struct failover *failover, const struct lost_volume *first)
+static void choose_group(struct planned_failover *failover, const struct lost_volume *first)
 {
 	_cleanup_(group_clear) struct group group = group_of(failover, first);
 	_cleanup_(strv_freep) char **earlier = strv_copy(failover->placement.notes);
@@ -210,14 +211,14 @@ static void choose_group(struct failover *failover, const struct lost_volume *fi
 	}
 }
 
-void volumes_choose(struct failover *failover)
+void volumes_choose(struct planned_failover *failover)
 {
 	for (size_t i = 0; failover->view->manifest && i < failover->n_volumes; i++)
 		if (failover->volumes[i].mounted && !failover->volumes[i].decided)
 			choose_group(failover, &failover->volumes[i]);
 }
 
-void volumes_choose_saved(struct failover *failover)
+void volumes_choose_saved(struct planned_failover *failover)
 {
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		struct lost_volume *volume = &failover->volumes[i];
@@ -247,7 +248,8 @@ static const struct ranked_copy *shown_choice(const struct lost_volume *volume)
 	return &volume->choices[volume->at];
 }
 
-static struct risk_volume row_of(const struct failover *failover, const struct lost_volume *volume)
+static struct risk_volume row_of(const struct planned_failover *failover,
+				 const struct lost_volume *volume)
 {
 	const struct ranked_copy *used = shown_choice(volume);
 	struct risk_volume row = { .ns = xstrdup(failover->view->head->ns),
@@ -271,7 +273,7 @@ static struct risk_volume row_of(const struct failover *failover, const struct l
 	return row;
 }
 
-static void warn_of_data(const struct failover *failover, struct risk_loss *loss)
+static void warn_of_data(const struct planned_failover *failover, struct risk_loss *loss)
 {
 	const char *ns = failover->view->head->ns;
 	const struct lost_volume *previous = NULL;
@@ -298,7 +300,7 @@ static void warn_of_data(const struct failover *failover, struct risk_loss *loss
 	}
 }
 
-void volumes_report(const struct failover *failover, struct risk_loss *loss)
+void volumes_report(const struct planned_failover *failover, struct risk_loss *loss)
 {
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		const struct risk_volume row = row_of(failover, &failover->volumes[i]);

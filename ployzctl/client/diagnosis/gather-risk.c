@@ -4,22 +4,17 @@
 
 static bool has_feature(const json_t *status, enum feature feature)
 {
-	const json_t *features = json_object_get(status, "features");
+	_cleanup_(support_clear) struct support support = { NULL, 0 };
+	struct support_tally tally = { .feature = feature };
 
-	for (size_t i = 0; i < json_array_size(features); i++)
-		if (streq(json_string_value(json_array_get(features, i)), feature_name(feature)))
-			return true;
-	return false;
+	support_add_status(&support, "", status, NULL);
+	support_count(&tally, status, support.reports->features);
+	return support_judge(&tally) == SUPPORT_ALL;
 }
 
 bool risk_is_served(const json_t *placerd_status)
 {
 	return has_feature(placerd_status, FEATURE_RECOVERY);
-}
-
-bool risk_has_failover(const json_t *status)
-{
-	return has_feature(status, FEATURE_FAILOVER);
 }
 
 static int read_stores(struct ployzctl *ctl, struct risk_request *request, struct failure *failure)
@@ -38,7 +33,7 @@ static int read_stores(struct ployzctl *ctl, struct risk_request *request, struc
 			ctl->local);
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		strv_push(&request->stores, xstrdup(quorum->seats[i].machine));
-	request->failover |= risk_has_failover(status);
+	request->failover |= has_feature(status, FEATURE_FAILOVER);
 	return 0;
 }
 

@@ -9,7 +9,11 @@
 
 static bool has_feature(const struct keyring *keyring, const char *machine)
 {
-	return strv_contains(keyring_features(keyring, machine), feature_name(FEATURE_REVOCATION));
+	struct support_tally tally = { .feature = FEATURE_REVOCATION };
+
+	support_count(&tally, map_get(&keyring->facts, machine),
+		      keyring_features(keyring, machine));
+	return support_judge(&tally) == SUPPORT_ALL;
 }
 
 static char **members_by_feature(const struct keyring *keyring, bool wanted)

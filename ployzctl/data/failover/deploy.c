@@ -5,7 +5,7 @@
 	"its backup cannot be read; to use only the copies on the machines, add --no-backup"
 
 struct attempt {
-	struct failover *failover;
+	struct failover_task *failover;
 	const struct risk_deploy *deploy;
 	struct inventory inventory;
 	struct restoration restoration; /* has the volumes that are downloaded or start empty */
@@ -19,7 +19,7 @@ static void attempt_clear(struct attempt *attempt)
 	inventory_clear(&attempt->inventory);
 }
 
-bool failover_open_source(struct failover *failover)
+bool failover_open_source(struct failover_task *failover)
 {
 	static const struct source_options own;
 
@@ -76,7 +76,7 @@ static int begin(struct attempt *attempt)
 static int add_backup(struct attempt *attempt, const struct fill *fill)
 {
 	const char *volume = fill ? fill->volume : NULL;
-	struct failover *failover = attempt->failover;
+	struct failover_task *failover = attempt->failover;
 	struct restoration *restoration = &attempt->restoration;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *hint = NULL;
@@ -123,7 +123,7 @@ static int add_download(struct attempt *attempt, const struct fill *fill)
 
 static int bring_volumes(struct attempt *attempt)
 {
-	struct failover *failover = attempt->failover;
+	struct failover_task *failover = attempt->failover;
 	struct restoration *restoration = &attempt->restoration;
 	struct deploy_task *task = &attempt->filling.task;
 	const struct repository none = { .ctl = failover->ctl };
@@ -199,7 +199,7 @@ static int submit(struct attempt *attempt)
 	return code;
 }
 
-int failover_deploy(struct failover *failover, const struct risk_deploy *deploy)
+int failover_deploy(struct failover_task *failover, const struct risk_deploy *deploy)
 {
 	_cleanup_(attempt_clear) struct attempt attempt = {
 		.failover = failover,

@@ -24,7 +24,7 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_failover = { rows, sizeof(struct failover_options), NULL };
 
-static void failover_clear(struct failover *failover)
+static void failover_clear(struct failover_task *failover)
 {
 	codec_clear(&risk_request_schema, &failover->request);
 	risk_free(failover->agreed);
@@ -42,11 +42,7 @@ static bool is_stopped(const struct ployzctl *ctl)
  * upgraded. */
 static int check_version(struct ployzctl *ctl)
 {
-	_cleanup_json_ json_t *status = NULL;
-
-	if (await_status(ctl, ctl->machine, "placerd", REQUEST_USEC, &status) < 0)
-		return await_report(ctl, NULL);
-	if (!status || risk_has_failover(status))
+	if (features_here(ctl, "placerd", FEATURE_FAILOVER))
 		return 0;
 	return session_refuse(FAILURE_REFUSED,
 			      "run the commands that `ployzctl risk MACHINE` prints",
@@ -74,7 +70,7 @@ static int await_earlier(struct ployzctl *ctl)
 }
 
 /* Replaces *risk with an answer that has one loss. */
-static int plan(struct failover *failover, struct risk **risk)
+static int plan(struct failover_task *failover, struct risk **risk)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
@@ -88,7 +84,7 @@ static int plan(struct failover *failover, struct risk **risk)
 }
 
 /* Returns false if the plan needs a repository that cannot be read. */
-static bool check_backups(struct failover *failover)
+static bool check_backups(struct failover_task *failover)
 {
 	const struct risk_loss *loss = failover->agreed->losses;
 	const char *checked = NULL;
@@ -115,7 +111,7 @@ static bool check_backups(struct failover *failover)
 	return true;
 }
 
-static void show(const struct failover *failover, FILE *to)
+static void show(const struct failover_task *failover, FILE *to)
 {
 	const struct risk_loss *loss = failover->agreed->losses;
 	_cleanup_free_ char *names = machines_phrase(loss->machines);
@@ -164,7 +160,7 @@ static void print_json(const struct risk_loss *loss)
 
 /* Deploys one namespace. Plans and deploys again only if a failed service can now be left out, or
  * if another deploy has committed meanwhile. */
-static int bring_back(struct failover *failover, const struct risk_deploy *deploy)
+static int bring_back(struct failover_task *failover, const struct risk_deploy *deploy)
 {
 	const struct pairs *skipped = &failover->request.skipped;
 	const char *ns = deploy->ns;
@@ -206,7 +202,7 @@ static void print_next_steps(struct ployzctl *ctl, const struct risk_loss *agree
 
 /* Reports what is still missing, and returns the exit code. Uses a new plan, so that the changes of
  * other commands count too. `code` is the exit code of the first failure. */
-static int conclude(struct failover *failover, int code)
+static int conclude(struct failover_task *failover, int code)
 {
 	struct ployzctl *ctl = failover->ctl;
 	const struct risk_loss *agreed = failover->agreed->losses;
@@ -236,7 +232,7 @@ static int conclude(struct failover *failover, int code)
 	return code;
 }
 
-static int execute(struct failover *failover)
+static int execute(struct failover_task *failover)
 {
 	struct ployzctl *ctl = failover->ctl;
 	const struct risk_loss *loss = failover->agreed->losses;
@@ -267,7 +263,7 @@ static bool leaves_out(const struct risk_loss *loss)
 	return false;
 }
 
-static int prepare(struct failover *failover, char *const *names)
+static int prepare(struct failover_task *failover, char *const *names)
 {
 	struct ployzctl *ctl = failover->ctl;
 	int code = session_open(ctl) ?: check_version(ctl);
@@ -283,7 +279,7 @@ static int prepare(struct failover *failover, char *const *names)
 int verb_failover(struct ployzctl *ctl, const struct command *command)
 {
 	const struct failover_options *options = command->options;
-	_cleanup_(failover_clear) struct failover failover = {
+	_cleanup_(failover_clear) struct failover_task failover = {
 		.ctl = ctl, .request = { .failover = true, .deploys = true }
 	};
 	const struct risk_loss *loss = NULL;

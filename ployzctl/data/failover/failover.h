@@ -27,7 +27,8 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret);
 
 /* --- deploy.c */
 
-struct failover {
+/* One run of the command, over all namespaces. */
+struct failover_task {
 	struct ployzctl *ctl;
 	struct risk_request request;
 	struct risk *agreed;
@@ -36,9 +37,9 @@ struct failover {
 };
 /* Brings the downloads and makes the deploy. If a service is the cause of a failure, it is added to
  * `request.skipped`. EXIT_STALE also asks for a new plan. */
-int failover_deploy(struct failover *failover, const struct risk_deploy *deploy);
+int failover_deploy(struct failover_task *failover, const struct risk_deploy *deploy);
 /* Opens the repository, unless that was tried. Returns whether it can be read. */
-bool failover_open_source(struct failover *failover);
+bool failover_open_source(struct failover_task *failover);
 
 /* --- failover.c */
 
