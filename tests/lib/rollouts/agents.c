@@ -95,6 +95,8 @@ static void on_settle(struct world *w, void *userdata)
 		return;
 	}
 	settle(w, settling->agent, settling->ns);
+	if (w->options.takeover && settling->agent == &w->agents[0])
+		project_settle(w);
 	free(settling);
 }
 
@@ -234,6 +236,19 @@ static void on_ready(struct world *w, void *userdata)
 		world_at(w, world_random(w, 3 * S), on_died, instance, NULL);
 }
 
+static struct sim_instance *add(struct sim_agent *a, const struct agent_command *command,
+				const char *id)
+{
+	struct sim_instance *instance = xcalloc(1, sizeof(*instance));
+
+	*array_add(a->instances, a->n_instances) = instance;
+	instance->id = xstrdup(id);
+	instance->ns = xstrdup(command->ns);
+	instance->deploy = xstrdup(command->deploy);
+	strcpy(instance->service, "web");
+	return instance;
+}
+
 static struct sim_instance *start(struct world *w, struct sim_agent *a,
 				  const struct agent_start *order)
 {
@@ -241,12 +256,9 @@ static struct sim_instance *start(struct world *w, struct sim_agent *a,
 
 	if (instance)
 		return instance;
-	instance = xcalloc(1, sizeof(*instance));
-	*array_add(a->instances, a->n_instances) = instance;
-	instance->id = xstrdup(order->instance);
-	instance->ns = xstrdup(order->command.ns);
-	instance->deploy = xstrdup(order->command.deploy);
-	strcpy(instance->service, "web");
+	if (w->options.takeover)
+		check_started(w, order);
+	instance = add(a, &order->command, order->instance);
 	instance->slot = order->slot;
 	set_state(w, instance, INSTANCE_STARTING);
 	world_at(w, 20 * MS + world_random(w, 200 * MS), on_ready, instance, NULL);
@@ -258,6 +270,11 @@ static void *reference(struct world *w, struct sim_agent *a, enum subject_id sub
 {
 	struct sim_instance *instance = find(a, ref->instance);
 
+	if (streq(ref->instance, PROJECT_CONTAINER))
+		world_violation(w, "an original got the command %s", subject_verb(subject));
+	/* agentd records a removal, so that a delayed start has no effect. */
+	if (!instance && subject == SUBJECT_AGENT_REMOVE && w->options.takeover)
+		add(a, &ref->command, ref->instance)->state = INSTANCE_GONE;
 	if (!instance || instance->state == INSTANCE_GONE)
 		return instance_answer(NULL);
 	switch (subject) {
@@ -305,8 +322,10 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 	struct sim_lock *lock = &a->locks[world_namespace(command->ns)];
 	struct agent_prepared *prepared;
 	struct agent_listed *listed;
+	const bool is_takeover = subject == SUBJECT_AGENT_TAKEOVER || subject == SUBJECT_COPY_ADOPT;
 	bool needs_lock = subject == SUBJECT_AGENT_START || subject == SUBJECT_AGENT_DRAIN ||
-			  subject == SUBJECT_AGENT_STOP || subject == SUBJECT_AGENT_RESUME;
+			  subject == SUBJECT_AGENT_STOP || subject == SUBJECT_AGENT_RESUME ||
+			  is_takeover;
 
 	if (a->away) {
 		failure_set(failure, FAILURE_TIMEOUT, NULL, "it does not answer");
@@ -316,7 +335,21 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 		return codec_new(&volume_listed_schema);
 	if (subject != SUBJECT_AGENT_LIST && refuses(w, a, command, needs_lock, failure))
 		return NULL;
+	if (is_takeover && !store_head(w, command->ns)->head->open) {
+		fenced(failure);
+		return NULL;
+	}
+	if (is_takeover && a != &w->agents[0])
+		world_violation(w, "machine %s got the command %s, and has no Compose project",
+				a->name, subject_verb(subject));
 	switch (subject) {
+	case SUBJECT_AGENT_TAKEOVER:
+		return project_takeover(w, request, failure);
+	case SUBJECT_COPY_ADOPT:
+		return project_adopt(w, request);
+	case SUBJECT_COPY_REMOVE:
+		world_violation(w, "deploy %s has removed a volume", command->deploy);
+		return codec_new(&volume_step_schema);
 	case SUBJECT_AGENT_FENCE:
 	case SUBJECT_AGENT_LIST:
 		listed = list(a, command->ns, offsetof(struct agent_listed, instances),

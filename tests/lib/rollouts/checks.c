@@ -55,6 +55,8 @@ void check_append(struct world *w, const struct log_entry *entry)
 {
 	if (is_commit(entry))
 		check_commit(w, entry);
+	if (is_commit(entry) && w->options.takeover)
+		check_taken_over(w, entry->head);
 }
 
 /* A gateway whose view names an instance may still send it traffic. */
@@ -190,6 +192,8 @@ void check_end(struct world *w)
 		if (w->holders[0].record && w->holders[0].record->phase == DEPLOY_DONE)
 			check_leaks(w, shop->head);
 	}
+	if (w->options.takeover)
+		check_project(w);
 	if (shop && blog && shop->head->n_routes && blog->head->n_routes)
 		world_violation(w, "two namespaces have committed routes of one host");
 }

@@ -66,6 +66,7 @@ struct flight {
 		struct agent_prepare prepare;
 		struct plan_request plan;
 	} request;
+	void *whole; /* a deep copy that replaces `request`, or NULL */
 	char *ns, *deploy, *instance, **instances, *image;
 };
 
@@ -79,6 +80,8 @@ static void flight_unref(void *p)
 		f->rpc->handle = NULL;
 	if (f->answer)
 		codec_destroy(subjects[f->subject].reply, f->answer);
+	if (f->whole)
+		codec_destroy(subjects[f->subject].request, f->whole);
 	failure_clear(&f->failure);
 	free(f->ns);
 	free(f->deploy);
@@ -153,8 +156,8 @@ static void on_arrival(struct world *w, void *userdata)
 		   f->subject == SUBJECT_ROUTED_DRAINED) {
 		answer = gateway_answer(w, f->machine, f->subject, NULL, &f->failure);
 	} else {
-		answer = agent_answer(w, &w->agents[f->machine], f->subject, &f->request,
-				      &f->failure);
+		answer = agent_answer(w, &w->agents[f->machine], f->subject,
+				      f->whole ?: &f->request, &f->failure);
 	}
 	f->answer = answer;
 	if ((answer || failure_is_set(&f->failure)) && !world_chance(w, 4)) {
@@ -190,6 +193,11 @@ static void copy_request(struct flight *f, const void *request)
 	if (f->subject == SUBJECT_ROUTED_APPLIED || f->subject == SUBJECT_DNSD_APPLIED ||
 	    f->subject == SUBJECT_ROUTED_DRAINED || f->subject == SUBJECT_PEERS)
 		return;
+	if (f->subject == SUBJECT_AGENT_TAKEOVER || f->subject == SUBJECT_COPY_ADOPT ||
+	    (f->subject == SUBJECT_AGENT_START && f->world->options.takeover)) {
+		f->whole = codec_copy(subjects[f->subject].request, request);
+		return;
+	}
 	f->request.command = *command;
 	f->request.command.ns = f->ns = xstrdup(command->ns);
 	f->request.command.deploy = f->deploy = xstrdup(command->deploy);
@@ -429,8 +437,10 @@ static bool reaches(_unused_ struct rollout *r, _unused_ const char *machine)
 
 static void progress(struct rollout *r, struct progress *p)
 {
-	const struct holder *h = holder_of(r);
+	struct holder *h = holder_of(r);
 
+	if (h->world->options.takeover && p->kind == PROGRESS_NOTE)
+		strv_push(&h->notes, xstrdup(p->message));
 	if (h->world->trace)
 		printf("# %9.3f %s %s: %s %s\n", (double)(h->world->now - 1000 * S) / 1e6,
 		       h->deploy, phases[r->phase].name, progress_kind_names[p->kind],
@@ -500,6 +510,23 @@ static const struct rollout_ops ops = {
 	.schedule = schedule,
 };
 
+/* The last volume has no source in the Compose project. */
+static void add_volumes(struct manifest *manifest, struct service *service)
+{
+	static const char *const names[] = { "data", "uploads", "cache" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		struct volume *volume = array_add(manifest->volumes, manifest->n_volumes);
+
+		codec_init(&volume_schema, volume);
+		volume->name = xstrdup(names[i]);
+		volume->mode = VOLUME_COLOCATED;
+		*array_add(service->mounts, service->n_mounts) =
+			(struct mount){ .volume = xstrdup(names[i]),
+					.target = xasprintf("/%s", names[i]) };
+	}
+}
+
 static struct manifest *manifest_of(const struct world *w, const char *ns, const char *image)
 {
 	struct manifest *manifest = codec_new(&manifest_schema);
@@ -515,6 +542,8 @@ static struct manifest *manifest_of(const struct world *w, const char *ns, const
 	service->name = xstrdup("web");
 	service->image = xstrdup(image);
 	service->replicas = w->options.replicas;
+	if (w->options.takeover)
+		add_volumes(manifest, service);
 	if (!w->options.routes)
 		return manifest;
 	port = array_add(service->ports, service->n_ports);
@@ -543,17 +572,23 @@ void holder_begin(struct world *w, int index, const char *ns, const char *deploy
 	rollout_free(h->rollout);
 	deploy_free(steal(h->record));
 	strv_free(steal(h->ready));
+	strv_free(steal(h->notes));
 	h->dead = h->frozen = false;
 	h->started = true;
 	strcpy(h->ns, ns);
 	strcpy(h->deploy, deploy);
 	if (!sweep)
 		request.manifest = manifest_of(w, ns, image);
+	if (!sweep && w->options.takeover) {
+		request.verb = (char *)VERB_TAKEOVER;
+		request.takeover = project_describe(w);
+	}
 	h->rollout = rollout_new(&ops, h, w->agents[index % MACHINES].name, &request);
 	h->rollout->ahead = ahead_new();
 	if (w->options.table && !h->final)
 		h->rollout->table = w->options.table;
 	manifest_free(request.manifest);
+	takeover_free(request.takeover);
 	world_at(w, S, on_tick, h, NULL);
 	schedule(h->rollout);
 }
@@ -563,4 +598,5 @@ void holder_free(struct holder *h)
 	rollout_free(h->rollout);
 	deploy_free(h->record);
 	strv_free(h->ready);
+	strv_free(h->notes);
 }

@@ -27,11 +27,13 @@ static const struct slot *slot_of(const struct head_service *service, int64_t nu
 }
 
 /* A slot stays on its machine or, if that machine does not answer, moves to the next one that
- * does. */
+ * does. A takeover uses the machine of the project. */
 static const struct sim_agent *place(const struct world *w, int64_t slot, const struct slot *old)
 {
 	const struct sim_agent *a = old ? agent_of(w, old->machine) : &w->agents[slot % MACHINES];
 
+	if (w->options.takeover)
+		return &w->agents[0];
 	for (int i = 0; a->away && i < MACHINES; i++)
 		a = &w->agents[(a - w->agents + 1) % MACHINES];
 	return a;
@@ -93,6 +95,31 @@ static void plan_service(const struct world *w, struct plan *plan, const struct 
 	}
 }
 
+static void plan_takeover(struct plan *plan, const struct head *head,
+			  const struct plan_request *request)
+{
+	if (head && head->n_services) {
+		array_add(plan->refusals, plan->n_refusals)->message =
+			xstrdup("the namespace has services");
+		return;
+	}
+	for (size_t i = 0; i < request->manifest->n_volumes; i++) {
+		const struct volume *volume = &request->manifest->volumes[i];
+		const struct head_volume *record =
+			head ? head_volume(head, volume->name, NULL) : NULL;
+
+		*array_add(plan->volumes, plan->n_volumes) = (struct plan_volume){
+			.name = xstrdup(volume->name),
+			.machine = xstrdup(request->takeover->machine),
+			.mode = volume->mode,
+			.generation = 1,
+			.new_ = !record,
+			.uncommitted = xstrdup(record ? record->uncommitted : NULL),
+			.source = xstrdup(pairs_get(&request->takeover->sources, volume->name)),
+		};
+	}
+}
+
 void *placer_answer(struct world *w, const struct plan_request *request)
 {
 	const struct log_entry *entry = store_head(w, request->manifest->ns);
@@ -107,6 +134,8 @@ void *placer_answer(struct world *w, const struct plan_request *request)
 	for (size_t i = 0; i < request->manifest->n_services; i++)
 		plan_service(w, plan, head, &request->manifest->services[i]);
 	plan_removals(w, plan, head, request->manifest);
+	if (request->takeover)
+		plan_takeover(plan, head, request);
 	return plan;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "lib/base/str.h"
+#include "lib/model/namespace/takeover.h"
 
 #define OPENED 5 /* sequence of the opening entry */
 #define SECOND 1000000ull
@@ -667,12 +668,15 @@ char *script_run(const struct script_options *options, const char *text)
 		request.manifest = decode(&s, &manifest_schema, options->manifest);
 	if (options->relocation)
 		request.relocation = decode(&s, &relocation_schema, options->relocation);
+	if (options->takeover)
+		request.takeover = decode(&s, &takeover_schema, options->takeover);
 	s.members = strv_split("m1 m2", " ");
 	s.rollout = rollout_new(&ops, &s, "m1", &request);
 	if (options->ahead)
 		s.rollout->ahead = ahead_new();
 	manifest_free(request.manifest);
 	relocation_free(request.relocation);
+	takeover_free(request.takeover);
 	prepare(&s, options);
 	for (char **line = lines; *line && !s.wrong; line++) {
 		_cleanup_free_ char *copy = xstrdup(*line + strspn(*line, "\t "));

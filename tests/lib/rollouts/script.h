@@ -33,6 +33,7 @@ struct script_options {
 	const char *head;	/* JSON of the head at sequence 4; NULL: none */
 	const char *plan;	/* JSON, taken before the phase; NULL: none */
 	const char *relocation; /* JSON; NULL: none */
+	const char *takeover;	/* JSON; NULL: none */
 	int64_t plan_seq;	/* 0: any */
 	bool yes;
 	bool ahead;  /* requests are sent early, as in leased */

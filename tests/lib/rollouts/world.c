@@ -124,6 +124,7 @@ void world_free(struct world *w)
 	for (int i = 0; i < HOLDERS; i++)
 		holder_free(&w->holders[i]);
 	free(w->events);
+	free(w->project.copies);
 	store_free(w);
 	for (int i = 0; i < MACHINES; i++)
 		agent_free(&w->agents[i]);

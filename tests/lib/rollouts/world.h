@@ -1,10 +1,11 @@
 /* Simulates store, lease, agents, gateways and planner with its own clock, so that a deploy with
- * lost answers, crashes and takeovers runs in a millisecond. It simulates the receivers of leased's
- * requests as the design describes them; the rollouts are leased's own code. */
+ * lost answers, crashes and lost leases runs in a millisecond. It simulates the receivers of
+ * leased's requests as the design describes them; the rollouts are leased's own code. */
 #ifndef PLOYZ_TESTS_ROLLOUTS_WORLD_H
 #define PLOYZ_TESTS_ROLLOUTS_WORLD_H
 
 #include "leased/phases/phases.h"
+#include "lib/model/namespace/takeover.h"
 
 #define MS 1000ull
 #define S 1000000ull
@@ -80,6 +81,33 @@ struct sim_agent {
 	int64_t epochs[2]; /* by namespace */
 };
 
+/* --- the Compose project `shop` on machine m1; its containers are called the originals */
+#define PROJECT_CONTAINER "original"
+struct sim_copy {
+	char volume[16], source[32], deploy[16];
+	int64_t generation;
+	uint64_t opened, complete_at;
+	int runs; /* of the project, when the copy began */
+	bool disposable;
+};
+struct sim_project {
+	enum { PROJECT_RUNS, PROJECT_STOPPING, PROJECT_STOPPED } state;
+	int runs;	 /* counts the starts; the originals write in each run */
+	char deploy[16]; /* it has stopped the project, and is not settled; or empty */
+	uint64_t opened; /* by that deploy */
+	bool returns;
+	bool has_intruder;  /* a test has started the originals as another program would */
+	bool was_restarted; /* the check before the commit has found them running */
+	struct sim_copy *copies;
+	size_t n_copies;
+};
+enum project_fault {
+	PROJECT_WORKS,
+	PROJECT_CANNOT_STOP,
+	PROJECT_CANNOT_COPY, /* its second volume */
+	PROJECT_CANNOT_START,
+};
+
 /* --- gateways */
 struct sim_gateway {
 	bool away;
@@ -100,6 +128,7 @@ struct holder {
 	uint64_t ended_at;
 	struct deploy *record; /* its final record */
 	char **ready;	 /* instances that the last answer of each agentd.probe reported ready */
+	char **notes;	 /* in a takeover, its progress notes */
 	bool lost_watch; /* it has not noticed that its lease was broken */
 	struct phase_row table[PHASE_COUNT];
 };
@@ -110,6 +139,8 @@ struct options {
 	bool stop_first;
 	bool fails; /* candidates do not become ready */
 	int replicas;
+	bool takeover; /* each deploy takes the Compose project over; the log must begin empty */
+	enum project_fault project_fault;
 	const struct phase_row *table; /* NULL: phases */
 };
 
@@ -126,6 +157,7 @@ struct world {
 	int64_t facts; /* last sequence of PLOYZ_FACTS */
 	struct sim_lease leases[2];
 	struct sim_agent agents[MACHINES];
+	struct sim_project project;
 	struct sim_gateway gateways[MACHINES];
 	struct holder holders[HOLDERS];
 	uint64_t store_away_until;
@@ -171,6 +203,19 @@ void agent_renew(struct world *world, struct sim_lock *lock);
 void agents_head_changed(struct world *world, const char *ns);
 void agent_free(struct sim_agent *agent);
 
+/* --- project.c */
+/* Returns what ployzctl sends for the project. The caller frees it. */
+struct takeover *project_describe(const struct world *world);
+const struct sim_copy *project_copy(const struct world *world, const char *volume,
+				    int64_t generation);
+void project_start(struct world *world);
+/* These answer agentd.takeover and agentd.volume.adopt, as agent_answer() does. */
+void *project_takeover(struct world *world, const struct takeover_order *order,
+		       struct failure *failure);
+void *project_adopt(struct world *world, const struct volume_order *order);
+/* Carries out the outcome that the head shows. */
+void project_settle(struct world *world);
+
 /* --- neighbours.c: placerd and the gateways */
 void *placer_answer(struct world *world, const struct plan_request *request);
 void *gateway_answer(struct world *world, int machine, enum subject_id subject, const void *request,
@@ -192,5 +237,14 @@ void check_closed(struct world *world, const char *ns, const char *deploy, enum 
 void check_end(struct world *world);
 void check_committed(struct world *world, const struct head *head);
 void check_leaks(struct world *world, const struct head *head);
+
+/* --- checks-takeover.c */
+/* A candidate starts only while the originals are stopped, and on complete copies of their data. */
+void check_started(struct world *world, const struct agent_start *order);
+/* A commit finds the originals stopped, and records copies that have their last writes. */
+void check_taken_over(struct world *world, const struct head *head);
+void check_returned(struct world *world);
+/* In the end, either the deploy has committed, or the project is as it was before. */
+void check_project(struct world *world);
 
 #endif
