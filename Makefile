@@ -19,7 +19,7 @@
 #   make check-all       run the gate's tests and the long ones, unless they have passed on this commit; MINUTES= NAMES=
 #   make check-soak      the same for the seeded campaigns, the timed waits and the sanitizers
 #   make check-NAME      run a selection of the tests, which tests/README.md lists; check-files runs FILES
-#   make check-mutants   count the random mutants of FILES that the quick tests detect
+#   make check-mutants   count the random mutants of FILES, or of the lines changed since the commit SINCE, that the gate detects
 #   make fuzz            fuzz the parsers of untrusted input (tests/unit/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
@@ -349,5 +349,5 @@ install: all install-client
 clean:
 	rm -rf $(BUILD)
 
--include $(shell find $(BUILD) \( -path $(BUILD)/trees -o -path $(BUILD)/deb -o -path $(BUILD)/releases \) \
-	-prune -o -type f -name '*.d' -print 2>/dev/null)
+-include $(shell find $(BUILD) \( -path $(BUILD)/trees -o -path $(BUILD)/deb -o -path $(BUILD)/releases \
+	-o -path $(BUILD)/mutants \) -prune -o -type f -name '*.d' -print 2>/dev/null)

@@ -34,10 +34,12 @@ check-compose: prepare-compose
 	@BUILD=$(BUILD) tests/cluster/compose/corpus '$(CORPUS)'
 endif
 
-# Runs the quick tests against N random mutants of FILES, chosen by SEED. tests/mutants has the defaults.
-check-mutants: setup-check
-	@$(MAKE_QUIETLY) all tests
-	@BUILD=$(BUILD) tests/mutants $(if $(N),-n $(N)) $(if $(SEED),-s $(SEED)) $(FILES)
+# Runs the gate's tests against N random mutants of FILES, or of the lines that have changed since the commit SINCE. SEED
+# chooses the mutants, and TESTED is `c` or `all`. tests/mutants has the defaults.
+check-mutants: setup-gate
+	@$(MAKE_QUIETLY) all
+	@BUILD=$(BUILD) tests/mutants $(if $(N),-n $(N)) $(if $(SEED),-s $(SEED)) $(if $(SINCE),-d '$(SINCE)') \
+		$(if $(filter c,$(TESTED)),-c) $(if $(filter all,$(TESTED)),-a) $(FILES)
 
 screenshots: prepare-ui
 	@examples/feeds/image --tar >/dev/null

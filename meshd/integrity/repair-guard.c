@@ -1,4 +1,4 @@
-/* Decides whether a repair may empty a store (pure). */
+/* Decides whether a repair may empty a store (pure decision). */
 #include "meshd/integrity/repair-guard.h"
 
 /* Refuses if this store leads a stream or another replica is not current, because the emptied store

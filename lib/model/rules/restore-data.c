@@ -1,4 +1,5 @@
-/* Decides whether a restore gives a volume its backup, its standby, no data or no change (pure). */
+/* Decides whether a restore gives a volume its backup, its standby, no data or no change
+ * (pure decision). */
 #include "lib/model/rules/restore-data.h"
 
 #include "lib/base/mem.h"

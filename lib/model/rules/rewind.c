@@ -1,4 +1,4 @@
-/* Compares the marks of a volume with its standbys and backups (pure). */
+/* Compares the marks of a volume with its standbys and backups (pure decision). */
 #include "lib/model/rules/rewind.h"
 
 #include "lib/base/mem.h"

@@ -1,5 +1,5 @@
-/* Decides which records, copies and guards `volume rm`, `volume prune` and `ns rm` delete (pure).
- */
+/* Decides which records, copies and guards `volume rm`, `volume prune` and `ns rm` delete
+ * (pure decision). */
 #include "ployzctl/client/copies/selection.h"
 
 /* A longer age must not reach 0, which selects every copy. */

@@ -1,4 +1,4 @@
-/* Decides whether the repair of a store can begin, and whether it is complete (pure). */
+/* Decides whether the repair of a store can begin, and whether it is complete (pure decision). */
 #include "ployzctl/cluster/store/repair-progress.h"
 
 #include "lib/base/mem.h"

@@ -1,5 +1,5 @@
 /* Compares later plans of a failover with the one to which the operator has agreed, and decides
- * whether everything is back (pure). */
+ * whether everything is back (pure decision). */
 #include "ployzctl/data/failover/failover.h"
 
 const struct risk_deploy *consent_deploy(const struct risk_loss *loss, const char *ns)

@@ -1,5 +1,5 @@
-/* Reads the backups from the tags of a repository's snapshots (pure). restic needs a second to read
- * one catalogue, so the tags repeat what a listing and the retention need of it. */
+/* Reads the backups from the tags of a repository's snapshots (pure decision). restic needs a
+ * second to read one catalogue, so the tags repeat what a listing and the retention need of it. */
 #include "ployzctl/data/offsite/offsite.h"
 
 static const struct codec_field chain_link_fields[] = {

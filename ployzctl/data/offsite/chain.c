@@ -1,4 +1,4 @@
-/* Decides which backups of a repository are the cluster's own (pure).
+/* Decides which backups of a repository are the cluster's own (pure decision).
  *
  * A copy of a server has the cluster's id and credentials, so only history distinguishes the two.
  * Each backup names its predecessor, and the store records the backups that the cluster begins. The

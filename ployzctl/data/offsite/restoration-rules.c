@@ -1,4 +1,4 @@
-/* Decides what a restore overwrites and deletes, and whether it has finished (pure). */
+/* Decides what a restore overwrites and deletes, and whether it has finished (pure decision). */
 #include "ployzctl/data/offsite/restore.h"
 
 const struct inventory_item *restoration_item(const struct inventory *inventory, const char *ns,

@@ -1,6 +1,6 @@
-/* Decides which backups stay (pure). The rules are applied to the complete backups, and again to
- * the backups of each namespace and each volume, so that one that fails keeps its last good ones.
- */
+/* Decides which backups stay (pure decision). The rules are applied to the complete backups, and
+ * again to the backups of each namespace and each volume, so that one that fails keeps its last
+ * good ones. */
 #include <time.h>
 
 #include "ployzctl/data/offsite/offsite.h"

@@ -1,4 +1,4 @@
-/* Decides what a backup saves, marks and discards, and whether it is complete (pure). */
+/* Decides what a backup saves, marks and discards, and whether it is complete (pure decision). */
 #include "ployzctl/data/offsite/save.h"
 
 char **save_choose_volumes(const struct head *head, char *const *lost)

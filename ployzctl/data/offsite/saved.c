@@ -1,5 +1,5 @@
 /* Decides what the store records of a backup: the last good copy of each volume, and whether the
- * backup is complete (pure). */
+ * backup is complete (pure decision). */
 #include "ployzctl/data/offsite/offsite.h"
 
 static void add_copy(struct offsite_saved *row, char *volume, struct offsite_copy copy)

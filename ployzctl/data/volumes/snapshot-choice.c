@@ -1,5 +1,5 @@
 /* Decides which snapshots replace the data of volumes, and whether the operator has accepted the
- * loss (pure). */
+ * loss (pure decision). */
 #include "ployzctl/data/volumes/snapshot-choice.h"
 
 #include "lib/model/rules/mounts.h"
