@@ -148,6 +148,10 @@ $(BUILD)/%.guest.o: $(BUILD)/%.o
 
 # The tests of leased run rollouts in the simulated cluster of tests/lib/rollouts/.
 $(filter $(BUILD)/tests/unit/leased/%,$(TESTS)): $(call objects,tests/lib/rollouts)
+# This one also uses placerd's planner. It exports only plan_make(), because leased has some of its other names.
+$(BUILD)/tests/unit/leased/verb-phases: $(call objects,tests/lib/operations) $(BUILD)/placerd/planner.guest.o
+$(BUILD)/placerd/planner.guest.o: $(call objects,placerd/planner)
+	@$(CC) -r -nostdlib -o $@.all $^ && $(OBJCOPY) --keep-global-symbol=plan_make $@.all $@
 
 $(TESTS): $(BUILD)/tests/unit/%: $(BUILD)/tests/unit/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
