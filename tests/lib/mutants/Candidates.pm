@@ -74,7 +74,7 @@ sub of {
 	$unit->{symbols} = symbols "$tree->{path}/" . object_of $file;
 	delete $unit->{symbols}{main};
 	$unit->{folders} = [ folders $tree, $file, $unit->{symbols} ];
-	$tree->{gate} //= [ grep { $_->{file} !~ m{^tests/tree/} } Selections::jobs 'gate' ];
+	$tree->{gate} //= [ grep { $_->{file} !~ m{^tests/tree/} && $tree->{sources}{ $_->{file} } } Selections::jobs 'gate' ];
 	for my $test (@{ $tree->{gate} }) {
 		my $round = round_of($test, $tree->{sources}{ $test->{file} }, $unit) // next;
 		next if $extent eq 'c' && $test->{file} !~ /\.c$/ || $extent ne 'all' && $round > $last;
