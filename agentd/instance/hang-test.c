@@ -5,6 +5,7 @@
  * one request too, in case nobody else does. */
 #include "agentd/agentd.h"
 #include "lib/base/nftables.h"
+#include "lib/model/rules/http-port.h"
 
 #define SILENT_MIN_USEC (10 * 1000000ULL)
 /* A deadlock looks like a single worker that waits for a slow query. Only a process that a signal
@@ -27,29 +28,19 @@ struct hang_test {
 	int64_t cpu_usec; /* at the start of the period */
 };
 
-static bool speaks_http(const struct service *service, const struct port *port)
-{
-	for (size_t i = 0; i < service->n_routes; i++) {
-		const struct http_route *http = service->routes[i].http;
-
-		if (http && streq(http->port, port->name))
-			return http->options.tls.mode != TLS_PASSTHROUGH &&
-			       http->options.protocol != BACKEND_H2C;
-	}
-	return false;
-}
-
+/* Does not guess the protocol, because a port that only closes the connection would seem silent. */
 static struct port_checks *ports_of(const struct service *service)
 {
 	struct port_checks *ports = codec_new(&port_checks_schema);
 
 	for (size_t i = 0; i < service->n_ports; i++) {
 		const struct port *port = &service->ports[i];
+		const bool is_http = port_speaks_http(service, port->port, HTTP_DECLARED);
 
 		if (port->protocol == PROTOCOL_TCP)
 			*array_add(ports->items, ports->count) = (struct port_check){
 				.port = port->port,
-				.host = speaks_http(service, port) ? xstrdup("localhost") : NULL,
+				.host = is_http ? xstrdup("localhost") : NULL,
 			};
 	}
 	return ports;

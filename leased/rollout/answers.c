@@ -2,6 +2,8 @@
  * while it starts (pure). */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/rules/http-port.h"
+
 #define ANY_HOST "localhost"
 #define SHOW_FIRST_USEC (5 * 1000000ULL)
 #define SHOW_AGAIN_USEC (15 * 1000000ULL)
@@ -14,46 +16,15 @@ bool answers_may_be_waived(const struct rollout *r)
 	return streq(r->request->verb, "deploy") || streq(r->request->verb, "rollback");
 }
 
-/* Another protocol could take a request for data, so only the usual ports of web servers get one.
- */
-static bool is_web_port(int64_t port)
+/* Returns the Host of a request to the port, or NULL if it gets no request. A guess is safe,
+ * because the new instance must only answer if the old one does. */
+static const char *host_of(const struct service *service, int64_t port)
 {
-	static const int64_t ranges[][2] = {
-		{ 80, 89 },	{ 1337, 1337 }, { 1880, 1880 }, { 2368, 2368 }, { 3000, 3099 },
-		{ 4000, 4099 }, { 4200, 4200 }, { 4567, 4567 }, { 5000, 5009 }, { 5173, 5173 },
-		{ 5678, 5678 }, { 8000, 8099 }, { 8501, 8501 }, { 8888, 8888 }, { 9292, 9292 },
-	};
+	const struct http_route *http = port_http_route(service, port);
 
-	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++)
-		if (port >= ranges[i][0] && port <= ranges[i][1])
-			return true;
-	return false;
-}
-
-/* Returns NULL for a route that leads to no TCP port. */
-static const struct port *port_of(const struct service *service, const struct route_spec *route)
-{
-	const char *name = route->http ? route->http->port : route->tcp->port;
-
-	if (!name || (route->http && route->http->options.redirect))
+	if (!port_speaks_http(service, port, HTTP_GUESSED))
 		return NULL;
-	return service_port(service, name);
-}
-
-/* Returns the Host of a request to the route's port, or NULL if it may not speak plain HTTP/1. */
-static const char *host_of(const struct route_spec *route, const struct port *port)
-{
-	const struct http_route *http = route->http;
-
-	if (!http)
-		return !route->tcp->proxy_protocol &&
-				       (is_web_port(port->port) || is_web_port(route->tcp->listen))
-			       ? ANY_HOST
-			       : NULL;
-	if (http->options.tls.mode == TLS_PASSTHROUGH || http->options.proxy_protocol ||
-	    http->options.protocol != BACKEND_HTTP1)
-		return NULL;
-	for (char **host = http->hosts; host && *host; host++)
+	for (char **host = http ? http->hosts : NULL; host && *host; host++)
 		if (!strchr(*host, '*') && !streq(*host, ROUTE_DEFAULT_HOST))
 			return *host;
 	return ANY_HOST;
@@ -62,21 +33,22 @@ static const char *host_of(const struct route_spec *route, const struct port *po
 bool answers_is_site(const struct service *service)
 {
 	for (size_t i = 0; i < service->n_routes; i++) {
-		const struct port *port = port_of(service, &service->routes[i]);
+		const struct port *port = service_route_port(service, &service->routes[i]);
 
-		if (port && (service->routes[i].http || host_of(&service->routes[i], port)))
+		if (port && (service->routes[i].http ||
+			     port_speaks_http(service, port->port, HTTP_GUESSED)))
 			return true;
 	}
 	return false;
 }
 
-static void add(struct port_checks *checks, int64_t port, const char *host)
+static void add(struct port_checks *checks, const struct service *service, int64_t port)
 {
 	for (size_t i = 0; i < checks->count; i++)
 		if (checks->items[i].port == port)
 			return;
 	*array_add(checks->items, checks->count) =
-		(struct port_check){ .port = port, .host = xstrdup(host) };
+		(struct port_check){ .port = port, .host = xstrdup(host_of(service, port)) };
 }
 
 static void add_ports(struct port_checks *checks, const struct service *service)
@@ -84,20 +56,20 @@ static void add_ports(struct port_checks *checks, const struct service *service)
 	int64_t number = 0;
 
 	for (size_t i = 0; i < service->n_routes; i++) {
-		const struct port *port = port_of(service, &service->routes[i]);
+		const struct port *port = service_route_port(service, &service->routes[i]);
 
 		if (port)
-			add(checks, port->port, host_of(&service->routes[i], port));
+			add(checks, service, port->port);
 	}
 	for (size_t i = 0; i < service->n_publish; i++) {
 		const struct port *port = service_port(service, service->publish[i].port);
 
 		if (port && port->protocol == PROTOCOL_TCP)
-			add(checks, port->port, is_web_port(port->port) ? ANY_HOST : NULL);
+			add(checks, service, port->port);
 	}
 	for (char **text = service->expose; text && *text; text++)
 		if (int_parse(*text, 1, UINT16_MAX, &number) == 0)
-			add(checks, number, is_web_port(number) ? ANY_HOST : NULL);
+			add(checks, service, number);
 }
 
 static bool has_probe(const struct service *service)
@@ -129,7 +101,8 @@ int64_t answers_old_port(const struct rollout *r, const struct candidate *c, int
 	const struct head_service *before = head_service(r->base, c->service->name);
 
 	for (size_t i = 0; before && i < c->service->n_routes; i++) {
-		const struct port *now = port_of(c->service, &c->service->routes[i]), *old = NULL;
+		const struct port *now = service_route_port(c->service, &c->service->routes[i]),
+				  *old = NULL;
 		_cleanup_free_ char *key = key_of(&c->service->routes[i]);
 		const struct head_route *route = head_route(r->base, key);
 

@@ -1,0 +1,19 @@
+/* Decides which TCP ports of a service speak plain HTTP/1, and may therefore get `GET /`. */
+#ifndef PLOYZ_MODEL_HTTP_PORT_H
+#define PLOYZ_MODEL_HTTP_PORT_H
+
+#include "lib/model/manifest/manifest.h"
+
+enum http_evidence {
+	HTTP_DECLARED, /* only an HTTP route counts */
+	HTTP_GUESSED,  /* without such a route, a usual port number of web servers counts too */
+};
+
+/* Returns the port to which the gateway forwards a route, or NULL, as for a redirect. */
+const struct port *service_route_port(const struct service *service,
+				      const struct route_spec *route);
+/* Returns the first HTTP route that is forwarded to this port number, or NULL. */
+const struct http_route *port_http_route(const struct service *service, int64_t number);
+bool port_speaks_http(const struct service *service, int64_t number, enum http_evidence evidence);
+
+#endif
