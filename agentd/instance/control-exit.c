@@ -1,6 +1,7 @@
 /* Control exit: decides whether the exit of a process finishes, restarts or fails its instance. */
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
+#include "lib/model/rules/crash-loop.h"
 #include "lib/model/rules/restarted.h"
 
 /* Podman reports a stop after the exit, and a shutdown may reach a container before agentd. */
@@ -253,8 +254,7 @@ void control_expect_return(struct control *control)
 {
 	const struct instance *fact = control->fact;
 
-	set_returning(control,
-		      fact->state == INSTANCE_UNREADY && fact->recent_exits < INSTANCE_LOOP_EXITS);
+	set_returning(control, fact->state == INSTANCE_UNREADY && !instance_keeps_crashing(fact));
 	if (fact->returning)
 		timer_arm(control->hold, RETURN_USEC);
 }
@@ -315,11 +315,11 @@ bool control_died(struct control *control, int64_t exit_code)
 	/* The state stays the same, but the earlier reason no longer explains it. The first exits
 	 * after a boot are part of that restart: a proxy exits until the resolver answers. */
 	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason) &&
-	    !(instance_is_restarting(fact) && fact->recent_exits < INSTANCE_LOOP_EXITS))
+	    (!instance_is_restarting(fact) || instance_keeps_crashing(fact)))
 		facts_explain(control->agentd->facts, fact, INSTANCE_UNREADY, exited, NULL);
 	if (!control_explain(control, EVENT_DIED, exited))
 		return false;
-	if (first_seen || fact->recent_exits >= INSTANCE_LOOP_EXITS)
+	if (first_seen || instance_keeps_crashing(fact))
 		control_expect_return(control);
 	return true;
 }

@@ -6,11 +6,11 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/crash-loop.h"
 
 /* A gateway holds a request for 30 s. The rest of that time is for resuming the old instance. */
 #define PAUSE_BUDGET_USEC (12 * 1000000ull)
 #define SECOND_ATTEMPT_USEC (22 * 1000000ull)
-#define PAUSED_EXITS 2
 #define UNPROBED_USEC (5 * 1000000ull)
 #define OBSERVATION_MAX_USEC (60 * 1000000ull)
 
@@ -152,9 +152,10 @@ static bool is_given_up(const struct rollout *r, const struct candidate *c)
 	const uint64_t outage = outage_usec(r);
 	/* One more attempt and the start of the old instance would each take about as long. */
 	const uint64_t expected = outage + 2 * crashes->period_usec;
+	const bool is_suspected = exits_are_crash_loop(crashes->unexplained, CRASH_LOOP_SUSPECTED);
 
 	if (outage && !has_start_period(c)) {
-		if (crashes->unexplained >= PAUSED_EXITS && expected >= PAUSE_BUDGET_USEC)
+		if (is_suspected && expected >= PAUSE_BUDGET_USEC)
 			return true;
 		if (crashes->unexplained && crashes->total == 1 && !crashes->after_ready &&
 		    c->late && ordering_is_paused(r) && expected >= SECOND_ATTEMPT_USEC)
@@ -162,12 +163,13 @@ static bool is_given_up(const struct rollout *r, const struct candidate *c)
 	}
 	/* While the old instance serves, the operator waits in place of the requests. */
 	if (!outage && c->old_runs && !c->old_finished && !has_start_period(c) &&
-	    !crashes->after_ready && crashes->unexplained >= PAUSED_EXITS &&
+	    !crashes->after_ready && is_suspected &&
 	    r->now_usec - MAX2(c->start_usec, crashes->explained_usec) + expected >=
 		    PAUSE_BUDGET_USEC)
 		return true;
 	/* agentd enforces the deadline of an instance that has never been ready. */
-	if (!crashes->after_ready || crashes->unexplained < INSTANCE_LOOP_EXITS)
+	if (!crashes->after_ready ||
+	    !exits_are_crash_loop(crashes->unexplained, CRASH_LOOP_CONFIRMED))
 		return false;
 	return (c->old_runs && !has_start_period(c)) ||
 	       r->now_usec - c->start_usec >= candidate_ready_usec(c);
@@ -220,7 +222,7 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 	/* The held requests cannot wait for the end of an observation. */
 	if (!crashes_observe(r, c) || !ordering_is_paused(r) || outage_usec(r) < PAUSE_BUDGET_USEC)
 		return PHASE_DONE;
-	if (crashes->own < PAUSED_EXITS)
+	if (!exits_are_crash_loop(crashes->own, CRASH_LOOP_SUSPECTED))
 		crashes->after_ready = false;
 	else if (!has_start_period(c))
 		return fail(r, c, answer);

@@ -64,6 +64,11 @@ WITHOUT_JSON='cert-renew cert-rotate cp dev dev-cut dev-delay dev-heal dev-kill 
 is "$(lacking "$verbs" "$(ployzctl schema --json-schema | tr ' ' -) $WITHOUT_JSON")" '' 'every verb has a schema, or prints no JSON' ||
 	diag "add the verb's schema, or name the verb in $0"
 
+# --- the page
+
+is "$(sed -n 's/^const LOOP_EXITS = \([0-9]*\);.*/\1/p' ployzctl/report/ui/page/model.js)" \
+	"$(sed -n 's/^#define INSTANCE_LOOP_EXITS //p' lib/model/namespace/instance.h)" 'the page counts a crash loop as the programs do'
+
 # --- fuzz targets
 
 is "$(lacking "$(basename -s .c tests/unit/fuzz/*.c)" "$(find tests/unit/fuzz/corpus -type f | cut -d / -f 5 | uniq)")" '' \

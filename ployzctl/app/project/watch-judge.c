@@ -1,6 +1,8 @@
 /* Judges a revision from the samples of `deploy --watch` (pure). */
 #include "ployzctl/app/project/watch.h"
 
+#include "lib/model/rules/crash-loop.h"
+
 /* A route is judged from this many requests or errors on. */
 #define ENOUGH_REQUESTS 20
 #define ENOUGH_ERRORS 10
@@ -8,7 +10,6 @@
 #define LATEST_MS 15000
 #define RECENT_MS 60000
 #define UNSETTLED_MS 600000 /* well within TRAFFIC_HISTORY_MS */
-#define FAILING_EXITS 2	    /* in a row */
 #define FAILING_BURSTS 3    /* errors that return this often have lasted */
 #define UNREADY_MS 30000
 #define EXTENSION_MS 30000 /* to see whether the failures at the end of a watch last */
@@ -231,7 +232,8 @@ static struct watch_replicas replicas_before(const struct watch_sample *before, 
 		counts.replicas++;
 		if (state.unknown)
 			counts.unknown++;
-		else if (!state.ready || state.last->recent_exits >= FAILING_EXITS)
+		else if (!state.ready ||
+			 exits_are_crash_loop(state.last->recent_exits, CRASH_LOOP_SUSPECTED))
 			counts.failing++;
 	}
 	return counts;
@@ -265,7 +267,8 @@ static void count_replica(struct watch_judge *judge, const struct watch_sample *
 
 		service->restarts += restarts;
 		fails |= sample->elapsed_ms - seen->ready_ms >= UNREADY_MS;
-		if (MIN2(restarts, instance->recent_exits) >= FAILING_EXITS) {
+		if (exits_are_crash_loop(MIN2(restarts, instance->recent_exits),
+					 CRASH_LOOP_SUSPECTED)) {
 			fails = true;
 			reason = instance->ended;
 		}

@@ -2,6 +2,7 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/diagnosis/figures.h"
 
+#include "lib/model/rules/crash-loop.h"
 #include "lib/model/rules/fallback.h"
 
 /* A gateway holds requests this long while a deploy replaces the instances. */
@@ -175,7 +176,8 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 
 			if (streq(slot->deploy, head->deploy))
 				age_usec = MIN2(age_usec, status_age_usec(status, head->at));
-			if (state.ready && !state.last->job && state.last->recent_exits <= 1)
+			if (state.ready && !state.last->job &&
+			    !exits_are_crash_loop(state.last->recent_exits, CRASH_LOOP_SUSPECTED))
 				age_usec =
 					MIN2(age_usec, status_age_usec(status, state.last->since));
 		}

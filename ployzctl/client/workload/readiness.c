@@ -1,6 +1,7 @@
 /* Compares what the manifests ask for with what the machines run, and describes each readiness
  * problem and its next step (pure). */
 #include "lib/model/rules/copy-ranking.h"
+#include "lib/model/rules/crash-loop.h"
 #include "lib/model/rules/domain.h"
 #include "ployzctl/client/workload/workload.h"
 
@@ -365,11 +366,9 @@ static bool is_being_replaced(const struct service_case *s, const struct instanc
 		state->last->state == INSTANCE_STOPPED || state->last->state == INSTANCE_GONE);
 }
 
-/* Whether the process keeps ending and is started again. The instance is ready in between. */
 static bool is_restarting(const struct slot_state *state)
 {
-	return state->last && !state->unknown && !state->ended && !state->last->finished &&
-	       state->last->recent_exits >= INSTANCE_LOOP_EXITS;
+	return state->last && !state->unknown && instance_keeps_crashing(state->last);
 }
 
 static void add_restarting(const struct service_case *s, const struct slot *slot,
