@@ -29,6 +29,16 @@ changes_of() {
 	return $changes_code
 }
 
+# requests_of REGEX VERB…: runs the verb, and keeps only the requests that match.
+requests_of() {
+	requests_kept=$1
+	shift
+	ployzctl "$@"
+	requests_code=$?
+	[ ! -e "$CALLS" ] || sed -i -E "/$requests_kept/!d" "$CALLS"
+	return $requests_code
+}
+
 # eventually COMMAND…: waits up to 30 s for the command to succeed.
 eventually() {
 	tries=1500

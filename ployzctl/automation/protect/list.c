@@ -1,4 +1,4 @@
-/* Lists what is protected and what is not, each with its command. */
+/* Lists what is protected and what is not, each with its command (pure decision). */
 #include "lib/model/recovery/offsite.h"
 #include "ployzctl/automation/protect/protect.h"
 
@@ -25,6 +25,7 @@ struct listing {
 	const struct problem_list *problems;
 	struct protect_list *list;
 	size_t machines;
+	uint64_t now_usec;
 };
 
 /* Takes ownership of both texts. */
@@ -163,7 +164,7 @@ static void add_standby(const struct listing *l, const char *object,
 			const struct standby_site *site, const struct timetable_row *row)
 {
 	_cleanup_free_ char *name = xasprintf("%s/%s", site->ns, site->volume);
-	_cleanup_free_ char *age = age_of(site->taken, time_now_usec());
+	_cleanup_free_ char *age = age_of(site->taken, l->now_usec);
 	_cleanup_free_ char *times = schedule_times_text(timetable_schedule(row));
 
 	if (add_stopped(l, object, row) || add_problem(l, object, PROBLEM_VOLUME_REWOUND, name) ||
@@ -274,32 +275,13 @@ static void add_all(const struct listing *l)
 	add_alerts(l);
 }
 
-static void print_part(const struct protect_list *list, bool protected_, const char *title)
+struct protect_list *protect_list_make(const struct protect_state *state,
+				       const struct problem_list *problems, uint64_t now_usec)
 {
-	for (size_t i = 0; i < list->n_items; i++) {
-		const struct protect_item *item = &list->items[i];
-
-		if (item->protected_ != protected_)
-			continue;
-		if (title)
-			terminal_line(stdout, "%s", steal(title));
-		terminal_line(stdout, "  %s: %s%s%s", item->object, item->detail,
-			      item->next ? "; " : "", item->next ?: "");
-	}
-}
-
-void protect_list_print(const struct protect_state *state)
-{
-	_cleanup_(protect_list_freep) struct protect_list *list = codec_new(&protect_list_schema);
-	_cleanup_(problem_list_freep) struct problem_list *problems =
-		status_problems(&state->status);
+	struct protect_list *list = codec_new(&protect_list_schema);
 	_cleanup_(strv_freep) char **machines = snapshot_machines(state->status.snapshot);
 
-	add_all(&(struct listing){ state, &state->status, problems, list, strv_count(machines) });
-	if (state->status.ctl->options.json) {
-		session_json(&protect_list_schema, list);
-		return;
-	}
-	print_part(list, true, "protected:");
-	print_part(list, false, "not protected:");
+	add_all(&(struct listing){ state, &state->status, problems, list, strv_count(machines),
+				   now_usec });
+	return list;
 }

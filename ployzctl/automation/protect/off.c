@@ -24,7 +24,7 @@ static int end_refresh(struct ployzctl *ctl, char *ns)
 
 	if (await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, (void *)&head, &failure) < 0)
 		return await_report(ctl, &failure);
-	if (!head || !head->open || !head->open->yields)
+	if (!off_cancels(head))
 		return 0;
 	await_machine(ctl, SUBJECT_CANCEL, head->open->machine,
 		      &(struct deploy_ref){ .deploy = head->open->deploy, .ns = ns }, REQUEST_USEC,
@@ -37,37 +37,6 @@ static int end_refresh(struct ployzctl *ctl, char *ns)
 			      head->open->deploy);
 }
 
-/* Whether the volume is there, and has every write of the standbys. */
-static bool are_redundant(const struct deletion *deletion)
-{
-	const struct inventory *inventory = &deletion->inventory;
-	const struct inventory_item *record = inventory_record(inventory, deletion->volume);
-
-	if (inventory->snapshot->mirror || !record || record->state != ITEM_LIVE ||
-	    record->head->open || advice_rewind(inventory, record, NULL).standby)
-		return false;
-	for (size_t i = 0; i < deletion->n_targets; i++)
-		if (inventory_ancestry(deletion->targets[i]) != ANCESTRY_ANCESTOR ||
-		    advice_has_own_writes(deletion->targets[i]))
-			return false;
-	return true;
-}
-
-/* Returns a machine that may have a standby and has not listed its copies, or NULL. */
-static const char *silent_machine(const struct deletion *deletion)
-{
-	const struct inventory *inventory = &deletion->inventory;
-	const struct snapshot_head *at = snapshot_head(inventory->snapshot, deletion->ns);
-	const struct head_volume *volume =
-		at ? head_volume(at->head, deletion->volume, NULL) : NULL;
-
-	for (size_t i = 0; volume && i < inventory->n_machines; i++)
-		if (!inventory->machines[i].listed &&
-		    strv_contains(volume->standbys, inventory->machines[i].id))
-			return inventory->machines[i].id;
-	return NULL;
-}
-
 static int delete_standbys(struct ployzctl *ctl, const struct standby_site *site)
 {
 	_cleanup_(deletion_clear) struct deletion deletion = {
@@ -77,32 +46,37 @@ static int delete_standbys(struct ployzctl *ctl, const struct standby_site *site
 		xasprintf("run `ployzctl doctor`, and later `ployzctl volume rm %s/%s standby`",
 			  site->ns, site->volume);
 	const int code = end_refresh(ctl, site->ns) ?: deletion_find(&deletion);
+	const char *silent = NULL;
 
 	if (code)
 		return code;
-	if (silent_machine(&deletion))
+	switch (off_judge(&deletion, &silent)) {
+	case OFF_REDUNDANT:
+		return deletion_run(&deletion);
+	case OFF_NO_STANDBY:
+		return deletion_release_guards(&deletion, &deletion.inventory);
+	case OFF_MACHINE_SILENT:
 		return session_refuse(
 			FAILURE_REFUSED, hint,
 			"cannot delete the standby of volume %s/%s: machine %s does not answer",
-			site->ns, site->volume, silent_machine(&deletion));
-	if (!deletion.n_targets)
-		return deletion_release_guards(&deletion, &deletion.inventory);
-	if (!are_redundant(&deletion))
-		return session_refuse(FAILURE_REFUSED, hint,
-				      "cannot delete the standby of volume %s/%s: it may be the "
-				      "only copy of some writes",
-				      site->ns, site->volume);
-	return deletion_run(&deletion);
+			site->ns, site->volume, silent);
+	case OFF_ONLY_COPY:
+		break;
+	}
+	return session_refuse(FAILURE_REFUSED, hint,
+			      "cannot delete the standby of volume %s/%s: it may be the "
+			      "only copy of some writes",
+			      site->ns, site->volume);
 }
 
-static void print_standby(const struct standby_site *site, bool refreshed)
+static void print_standby(const struct standby_site *site, enum off_fate fate)
 {
-	if (refreshed && site->coverage == COVERAGE_WANTED)
+	if (fate == OFF_DELETED)
 		terminal_line(stderr,
 			      "to delete: any standby of volume %s/%s, also one that you have "
 			      "made, if the volume is intact",
 			      site->ns, site->volume);
-	else if (site->taken && site->coverage != COVERAGE_SCHEDULED)
+	else if (fate == OFF_KEPT)
 		terminal_line(stderr,
 			      "the standby of volume %s/%s stays; to delete it, run `ployzctl "
 			      "volume rm %s/%s standby`",
@@ -115,11 +89,11 @@ int protect_off(const struct protect_state *state)
 	const struct map *rows = &state->status.timetable.rows;
 	const bool heals = timetable_schedule(map_get(rows, PROTECT_HEAL));
 	const bool refreshes = timetable_schedule(map_get(rows, PROTECT_STANDBY));
-	const size_t count = refreshes ? state->sites.count : 0;
 	int first = 0;
 
 	for (size_t i = 0; i < state->sites.count; i++)
-		print_standby(&state->sites.items[i], refreshes);
+		print_standby(&state->sites.items[i],
+			      off_fate_of(&state->sites.items[i], refreshes));
 	if (!heals && !refreshes) {
 		terminal_line(stderr, "`protect` has no schedule in this cluster; nothing changed");
 		return 0;
@@ -138,9 +112,11 @@ int protect_off(const struct protect_state *state)
 		first = protect_remove_schedule(ctl, PROTECT_STANDBY);
 	if (first)
 		return first;
-	for (size_t i = 0; i < count && !ctl->ended; i++) {
+	for (size_t i = 0; i < state->sites.count && !ctl->ended; i++) {
 		const struct standby_site *site = &state->sites.items[i];
-		const int code = site->coverage == COVERAGE_WANTED ? delete_standbys(ctl, site) : 0;
+		const int code = off_fate_of(site, refreshes) == OFF_DELETED
+					 ? delete_standbys(ctl, site)
+					 : 0;
 
 		first = first ?: code;
 	}

@@ -3,7 +3,6 @@
 
 #include "lib/model/recovery/offsite.h"
 
-#define EVERY_USEC (15 * 60000000ULL)
 #define EVERY_MIN_USEC 60000000ULL
 #define RUN_LIMIT_USEC (6 * 3600000000ULL)
 /* meshd reports an outage after 2.5 s, so every witness has missed the machine for this long. */
@@ -106,51 +105,40 @@ static int add_schedule(struct ployzctl *ctl, const char *name, const char *comm
 	return code;
 }
 
-static bool sets_refresh(const struct protect_state *state, uint64_t every_usec)
+static int confirm(const struct protect_state *state, const struct schedule_choice *choice)
 {
-	const struct schedule_record *standby = timetable_schedule(state->standby);
-
-	return !standby || (every_usec && standby->times->every != every_usec);
-}
-
-static int confirm(const struct protect_state *state, uint64_t every_usec)
-{
-	const bool refreshes = sets_refresh(state, every_usec);
 	int code = 0;
 
-	if (refreshes && state->standby && !streq(state->standby->name, PROTECT_STANDBY))
+	if (choice->conflict)
 		return session_refuse(FAILURE_REFUSED, "leave out --every, or remove that schedule",
 				      "cannot set the interval: schedule %s refreshes the standbys",
-				      state->standby->name);
-	if (state->heal && !refreshes)
+				      choice->conflict);
+	if (!choice->adds_heal && !choice->standby_usec)
 		return 0;
-	if (!state->heal)
+	if (choice->adds_heal)
 		terminal_line(stderr, "schedule " PROTECT_HEAL
 				      " will replace the replicas of a machine that is silent for "
 				      "8 s, also in a reboot; it moves no data");
-	if (refreshes)
-		print_costs(state, every_usec ?: EVERY_USEC);
+	if (choice->standby_usec)
+		print_costs(state, choice->standby_usec);
 	if (session_confirm(state->status.ctl->options.yes, "Protect the cluster?",
 			    "protect the cluster", &code))
 		return 0;
 	return code ?: EXIT_NO;
 }
 
-static int add_schedules(const struct protect_state *state, uint64_t every_usec)
+static int add_schedules(struct ployzctl *ctl, const struct schedule_choice *choice)
 {
-	struct ployzctl *ctl = state->status.ctl;
 	int code = 0;
 
-	if (!state->heal)
-		code = add_schedule(ctl, PROTECT_HEAL, HEAL_COMMAND, EVERY_USEC, OUTAGE_USEC);
-	if (code || !sets_refresh(state, every_usec))
-		return code;
-	if (state->standby)
+	if (choice->adds_heal)
+		code = add_schedule(ctl, PROTECT_HEAL, HEAL_COMMAND, PROTECT_EVERY_USEC,
+				    OUTAGE_USEC);
+	if (!code && choice->removes_standby)
 		code = protect_remove_schedule(ctl, PROTECT_STANDBY);
-	if (code)
+	if (code || !choice->standby_usec)
 		return code;
-	return add_schedule(ctl, PROTECT_STANDBY, "volume standby --all", every_usec ?: EVERY_USEC,
-			    0);
+	return add_schedule(ctl, PROTECT_STANDBY, "volume standby --all", choice->standby_usec, 0);
 }
 
 /* --- the backup and the alert, through their own verbs */
@@ -199,29 +187,16 @@ static int add_alert(struct ployzctl *ctl, const struct protect_options *options
 /* --- the verb */
 
 /* The steps that a wrong option can fail come first. */
-static int set_up(const struct protect_state *state, const struct protect_options *options)
+static int set_up(const struct protect_state *state, const struct protect_options *options,
+		  const struct schedule_choice *choice)
 {
-	int code = confirm(state, options->every);
+	int code = confirm(state, choice);
 
 	if (!code && options->webhook)
 		code = add_alert(state->status.ctl, options);
 	if (!code && options->offsite)
 		code = set_offsite(state->status.ctl, options);
-	return code ?: add_schedules(state, options->every);
-}
-
-static bool needs_refresh(const struct protect_state *state)
-{
-	const struct schedule_run *last = schedule_last_run(timetable_state(state->standby));
-
-	if (state->standby &&
-	    (timetable_is_paused(state->standby) || (last && last->outcome == RUN_RUNNING)))
-		return false;
-	for (size_t i = 0; i < state->sites.count; i++)
-		if (state->sites.items[i].machine &&
-		    !(state->standby && state->sites.items[i].taken))
-			return true;
-	return false;
+	return code ?: add_schedules(state->status.ctl, choice);
 }
 
 /* Runs a schedule whatever `code` is, which is the exit code so far. */
@@ -233,47 +208,73 @@ static int run_once(struct ployzctl *ctl, const char *name, int code)
 }
 
 /* The first `heal` makes the second copies of the images. */
-static int complete(const struct protect_state *before, const struct protect_options *options)
+static int complete(struct ployzctl *ctl, const struct protect_options *options,
+		    const struct schedule_choice *choice)
 {
-	struct ployzctl *ctl = before->status.ctl;
 	int code = 0;
 
-	if (!before->heal)
+	if (choice->adds_heal)
 		code = run_once(ctl, PROTECT_HEAL, code);
-	if (needs_refresh(before))
-		code = run_once(ctl, before->standby ? before->standby->name : PROTECT_STANDBY,
-				code);
+	if (choice->refresh)
+		code = run_once(ctl, choice->refresh, code);
 	if (options->offsite)
 		code = run_once(ctl, OFFSITE_SCHEDULE, code);
 	return code;
 }
 
+static void print_part(const struct protect_list *list, bool protected_, const char *title)
+{
+	for (size_t i = 0; i < list->n_items; i++) {
+		const struct protect_item *item = &list->items[i];
+
+		if (item->protected_ != protected_)
+			continue;
+		if (title)
+			terminal_line(stdout, "%s", steal(title));
+		terminal_line(stdout, "  %s: %s%s%s", item->object, item->detail,
+			      item->next ? "; " : "", item->next ?: "");
+	}
+}
+
 static int print_list(struct ployzctl *ctl)
 {
 	_cleanup_(protect_state_clear) struct protect_state state = { .heal = NULL };
+	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
+	_cleanup_(protect_list_freep) struct protect_list *list = NULL;
 	const int code = protect_state_read(ctl, &state);
 
-	if (!code)
-		protect_list_print(&state);
-	return code;
+	if (code)
+		return code;
+	problems = status_problems(&state.status);
+	list = protect_list_make(&state, problems, time_now_usec());
+	if (ctl->options.json) {
+		session_json(&protect_list_schema, list);
+		return 0;
+	}
+	print_part(list, true, "protected:");
+	print_part(list, false, "not protected:");
+	return 0;
 }
 
 int verb_protect(struct ployzctl *ctl, const struct command *command)
 {
 	const struct protect_options *options = command->options;
 	_cleanup_(protect_state_clear) struct protect_state before = { .heal = NULL };
+	struct schedule_choice choice = { .conflict = NULL };
 	int code = check_options(options) ?: session_open(ctl), list_code = 0;
 
 	if (!code && ctl->options.dry_run && !options->off)
 		return print_list(ctl);
 	if (!code)
 		code = protect_state_read(ctl, &before);
-	if (!code)
-		code = options->off ? protect_off(&before) : set_up(&before, options);
+	if (code)
+		return code;
+	choice = schedule_choice_make(&before, options->every);
+	code = options->off ? protect_off(&before) : set_up(&before, options, &choice);
 	if (code || ctl->options.dry_run)
 		return code;
 	if (!options->off)
-		code = complete(&before, options);
+		code = complete(ctl, options, &choice);
 	list_code = ctl->ended ? ctl->exit_code : print_list(ctl);
 	return code ?: list_code;
 }

@@ -11,6 +11,7 @@
 
 #define PROTECT_HEAL "protect-heal"
 #define PROTECT_STANDBY "protect-standby"
+#define PROTECT_EVERY_USEC (15 * 60000000ULL)
 
 /* The int functions return 0, or an exit code after printing an error. */
 
@@ -27,7 +28,22 @@ struct protect_state {
 int protect_state_read(struct ployzctl *ctl, struct protect_state *ret);
 void protect_state_clear(struct protect_state *state);
 
-/* --- list.c */
+/* --- schedule-choice.c (pure decision) */
+
+/* What `protect` does. It asks for consent if it adds a schedule. The names are borrowed. */
+struct schedule_choice {
+	const char *conflict;  /* another schedule, because of which --every is refused; or NULL */
+	bool adds_heal;	       /* PROTECT_HEAL is added, and run once */
+	bool removes_standby;  /* PROTECT_STANDBY is removed, before it is added again */
+	uint64_t standby_usec; /* PROTECT_STANDBY is added with this interval; 0: it is not added */
+	const char *refresh;   /* the schedule that is run once to make the standbys, or NULL */
+};
+/* Returns the schedule that heals best, or NULL. */
+const struct timetable_row *schedule_choice_healer(const struct timetable *timetable);
+/* `every_usec` is the value of --every, or 0. */
+struct schedule_choice schedule_choice_make(const struct protect_state *state, uint64_t every_usec);
+
+/* --- list.c (pure decision) */
 
 struct protect_item {
 	char *object, *detail;
@@ -39,7 +55,30 @@ struct protect_list {
 	size_t n_items;
 };
 DEFINE_MODEL(protect_list);
-void protect_list_print(const struct protect_state *state);
+/* `problems` are those of the state's status. The caller owns the list. */
+struct protect_list *protect_list_make(const struct protect_state *state,
+				       const struct problem_list *problems, uint64_t now_usec);
+
+/* --- off-rules.c (pure decision) */
+
+enum off_fate {
+	OFF_UNAFFECTED, /* the volume has no standby, or another schedule refreshes it */
+	OFF_KEPT,	/* its standby stays, and is not refreshed */
+	OFF_DELETED,	/* its standbys are deleted, if off_judge() permits that */
+};
+/* `refreshed`: the cluster has PROTECT_STANDBY. */
+enum off_fate off_fate_of(const struct standby_site *site, bool refreshed);
+/* Whether the namespace's open deploy is a refresh, which is cancelled. `head` may be NULL. */
+bool off_cancels(const struct head *head);
+enum off_verdict {
+	OFF_MACHINE_SILENT, /* a machine that may have a standby has not listed its copies */
+	OFF_NO_STANDBY,
+	OFF_ONLY_COPY, /* a standby may have writes that the volume lacks */
+	OFF_REDUNDANT,
+};
+/* Judges the targets, which are the standbys of one volume. Sets *ret_silent (borrowed) with
+ * OFF_MACHINE_SILENT. */
+enum off_verdict off_judge(const struct deletion *deletion, const char **ret_silent);
 
 /* --- off.c */
 

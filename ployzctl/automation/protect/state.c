@@ -1,19 +1,6 @@
 /* Reads what protects the cluster now, and where each volume would get its standby. */
 #include "ployzctl/automation/protect/protect.h"
 
-/* Prefers a schedule that runs, and then one that reacts to an outage. */
-static int rank_of(const struct timetable_row *row)
-{
-	const struct schedule_record *schedule = timetable_schedule(row);
-
-	if (!schedule || !streq(schedule->command[0], "heal") ||
-	    strv_contains(schedule->command, "--dry-run"))
-		return 0;
-	if (timetable_is_paused(row))
-		return 1;
-	return schedule->on_outage ? 3 : 2;
-}
-
 static int read_namespace(struct protect_state *state, const struct head *head)
 {
 	struct ployzctl *ctl = state->status.ctl;
@@ -49,9 +36,7 @@ int protect_state_read(struct ployzctl *ctl, struct protect_state *ret)
 	if (error)
 		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
 				      "cannot read what protects the cluster: %s", error);
-	for (struct map_item *i = NULL; (i = map_next(&status->timetable.rows, i));)
-		if (rank_of(i->value) > rank_of(ret->heal))
-			ret->heal = i->value;
+	ret->heal = schedule_choice_healer(&status->timetable);
 	ret->standby = coverage_schedule(&status->timetable, NULL, NULL);
 	for (size_t i = 0; !code && i < status->snapshot->n_heads; i++) {
 		const struct head *head = status->snapshot->heads[i].head;

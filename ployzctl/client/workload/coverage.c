@@ -1,4 +1,4 @@
-/* Decides which volumes `volume standby --all` covers (pure). */
+/* Decides which volumes `volume standby --all` covers (pure decision). */
 #include "ployzctl/client/workload/coverage.h"
 
 #include "lib/model/rules/copy-ranking.h"
