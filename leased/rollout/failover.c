@@ -18,20 +18,6 @@ struct loss_check {
 	bool repeats; /* one of them is not lost yet */
 };
 
-char **failover_volumes(const struct deploy_request *request, const struct head *head)
-{
-	char **names = NULL;
-
-	for (size_t i = 0; head && i < request->n_fills; i++) {
-		const struct fill *fill = &request->fills[i];
-
-		if (head_volume(head, fill->volume, NULL) &&
-		    !head_volume(head, fill->volume, fill->machine))
-			strv_push_unique(&names, xstrdup(fill->volume));
-	}
-	return names;
-}
-
 static void drop_requests(struct loss_check *check)
 {
 	for (size_t i = 0; i < check->n_rpcs; i++) {
@@ -62,15 +48,6 @@ static void ask(struct rollout *r, enum subject_id subject, const char *machine,
 	rpc_ask(r, rpc, subject, machine, request, AGENT_USEC);
 }
 
-static const struct rpc *asked(const struct loss_check *check, enum subject_id subject,
-			       const char *machine)
-{
-	for (size_t i = 0; i < check->n_rpcs; i++)
-		if (check->rpcs[i]->subject == subject && streq(check->rpcs[i]->machine, machine))
-			return check->rpcs[i];
-	return NULL;
-}
-
 /* --- the volume's machine */
 
 /* A machine that has been removed is no longer part of the mesh, and is not asked. */
@@ -87,7 +64,8 @@ static void ask_daemons(struct rollout *r)
 	for (char **volume = check->volumes; *volume; volume++) {
 		const char *machine = head_volume(r->head, *volume, NULL)->machine;
 
-		if (!rollout_participant(r, machine) || asked(check, SUBJECT_COPY_LIST, machine))
+		if (!rollout_participant(r, machine) ||
+		    failover_list_request(check->rpcs, check->n_rpcs, machine))
 			continue;
 		ask(r, SUBJECT_COPY_LIST, machine, &list);
 		ask(r, SUBJECT_ROUTED_APPLIED, machine, &applied);
@@ -125,26 +103,21 @@ static enum phase_result refuse_running(struct rollout *r, const char *machine, 
 static enum phase_result judge_daemons(struct rollout *r, const struct head_volume *record)
 {
 	struct loss_check *check = r->loss_check;
-	const struct rpc *list = asked(check, SUBJECT_COPY_LIST, record->machine);
+	const char *daemon = NULL;
+	_cleanup_free_ char *sign = NULL;
 
-	if (!list)
-		return PHASE_DONE;
-	if (list->answer)
-		return volume_copy_is_complete(volume_listed_find(list->answer, r->ns, record->name,
-								  record->generation))
-			       ? refuse_present(r, record)
-			       : PHASE_DONE;
-	for (size_t i = 0; i < check->n_rpcs; i++) {
-		const struct rpc *rpc = check->rpcs[i];
-		_cleanup_free_ char *sign = NULL;
-
-		if (!streq(rpc->machine, record->machine) ||
-		    (rpc->state == RPC_FAILED && failure_is_no_answer(&rpc->failure)))
-			continue;
-		sign = xasprintf("its %s answers", subjects[rpc->subject].owner);
+	switch (failover_judge_copy(check->rpcs, check->n_rpcs, r->ns, record, &daemon)) {
+	case FAILOVER_COPY_PRESENT:
+		return refuse_present(r, record);
+	case FAILOVER_MACHINE_RUNS:
+		sign = xasprintf("its %s answers", daemon);
 		return refuse_running(r, record->machine, sign);
+	case FAILOVER_MACHINE_SILENT:
+		strv_push_unique(&check->silent, xstrdup(record->machine));
+		break;
+	case FAILOVER_COPY_GONE:
+		break;
 	}
-	strv_push_unique(&check->silent, xstrdup(record->machine));
 	return PHASE_DONE;
 }
 
