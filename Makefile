@@ -174,6 +174,8 @@ $(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|unit/fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/unit/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
+# These tests fake the steps that `failover` calls.
+$(addprefix $(BUILD)/tests/unit/ployzctl/failover-,deploy machines): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the store.
 $(BUILD)/tests/unit/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
 

@@ -1,6 +1,7 @@
 /* Follows a deploy, and then the restarts of the services that its record names as its followers.
  * leased begins them. If it is older or has exited, the client that submitted the deploy does. */
 #include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/client/deploy/followers.h"
 
 struct follow_chain {
 	struct ployzctl *ctl;
@@ -16,9 +17,8 @@ struct follow_chain {
 	const struct deploy *record; /* of `first`, which owns it */
 	struct follow **restarts;
 	size_t n_restarts;
-	char **current;	  /* the services of the last restart; borrowed from a record */
-	char **unsent[2]; /* the groups that this client has yet to submit; likewise */
-	int code;	  /* the result so far */
+	struct followers followers;
+	int code; /* the result so far */
 };
 
 static void follow_next(struct follow_chain *chain, const struct deploy *last);
@@ -30,13 +30,6 @@ static void name_unrestarted(const char *ns, char *const *services)
 			      "ployzctl: service %s is not restarted yet; after that deploy, run "
 			      "`ployzctl restart %s/%s`",
 			      *services, ns, *services);
-}
-
-static void note_commit(const struct follow_chain *chain, const struct deploy *record)
-{
-	if (chain->last && record && record->changed &&
-	    (record == chain->record || record->revision == chain->last->revision + 1))
-		*chain->last = (struct follow_commit){ record->revision, record->sequence };
 }
 
 /* The old instances of a failover cannot be removed until their machine is back. */
@@ -53,18 +46,18 @@ static void on_restarted(int exit_code, const struct deploy *own, void *userdata
 	struct follow_chain *chain = userdata;
 	const struct deploy *record = chain->record;
 
-	note_commit(chain, own);
+	followers_note_commit(chain->last, record, own);
 	if (chain->ctl->signalled) {
 		if (follow_is_waiting(chain->restarts[chain->n_restarts - 1]))
-			name_unrestarted(record->ns, chain->current);
-		for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
-			name_unrestarted(record->ns, chain->unsent[i]);
+			name_unrestarted(record->ns, chain->followers.current);
+		for (size_t i = 0; i < ARRAY_SIZE(chain->followers.unsent); i++)
+			name_unrestarted(record->ns, chain->followers.unsent[i]);
 		chain->fn(chain->code ?: exit_code, record, chain->userdata);
 		return;
 	}
 	/* A restart after a failover commits, and inherits the pending clean-up. */
 	if (exit_code && !(own && own->changed))
-		for (char **service = chain->current; service && *service; service++)
+		for (char **service = chain->followers.current; service && *service; service++)
 			terminal_line(
 				stderr,
 				"ployzctl: deploy %s is committed, but the restart after it has "
@@ -80,7 +73,7 @@ static void follow_restart(struct follow_chain *chain, const char *id,
 			   const struct deploy_request *request)
 {
 	struct ployzctl *ctl = chain->ctl;
-	_cleanup_free_ char *names = strv_join(chain->current, ", ");
+	_cleanup_free_ char *names = strv_join(chain->followers.current, ", ");
 	const struct follow_options options = {
 		.request = request,
 		.subject = SUBJECT_MIGRATE,
@@ -105,7 +98,7 @@ static void submit_restart(struct follow_chain *chain)
 {
 	_cleanup_free_ char *id = id_new();
 	_cleanup_free_ char *why = xasprintf("follows deploy %s", chain->record->deploy);
-	struct relocation relocation = { .slot = -1, .restart = chain->current };
+	struct relocation relocation = { .slot = -1, .restart = chain->followers.current };
 	const struct deploy_request request = { .deploy = id,
 						.ns = chain->record->ns,
 						.verb = (char *)"restart",
@@ -120,18 +113,17 @@ static void submit_restart(struct follow_chain *chain)
 /* `last` is the record of the deploy that has just ended, or NULL. */
 static void follow_next(struct follow_chain *chain, const struct deploy *last)
 {
-	if (last && last->next_deploy) {
-		chain->current = last->next_services;
+	switch (followers_next(&chain->followers, last)) {
+	case FOLLOWERS_ATTACH:
 		follow_restart(chain, last->next_deploy, NULL);
-		return;
+		break;
+	case FOLLOWERS_SUBMIT:
+		submit_restart(chain);
+		break;
+	case FOLLOWERS_END:
+		chain->fn(chain->code, chain->record, chain->userdata);
+		break;
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
-		if (chain->unsent[i]) {
-			chain->current = steal(chain->unsent[i]);
-			submit_restart(chain);
-			return;
-		}
-	chain->fn(chain->code, chain->record, chain->userdata);
 }
 
 static void on_ended(int exit_code, const struct deploy *record, void *userdata)
@@ -140,15 +132,12 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 
 	chain->record = record;
 	chain->code = code_of(chain, exit_code, record);
-	note_commit(chain, record);
+	followers_note_commit(chain->last, record, record);
 	if (!record || !chain->report || follow_failure(chain->first) || chain->ctl->signalled) {
 		chain->fn(exit_code, record, chain->userdata);
 		return;
 	}
-	if (chain->submitted && !record->next_deploy) {
-		chain->unsent[0] = record->followers;
-		chain->unsent[1] = record->unready_followers;
-	}
+	chain->followers = followers_of(record, chain->submitted);
 	follow_next(chain, record);
 }
 

@@ -72,3 +72,14 @@ char **consent_missing(const struct risk_loss *loss)
 	}
 	return lines;
 }
+
+bool consent_leaves_out(const struct risk_loss *loss)
+{
+	for (size_t i = 0; i < loss->n_services; i++)
+		if (loss->services[i].reason)
+			return true;
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (!loss->volumes[i].to)
+			return true;
+	return false;
+}

@@ -1,9 +1,6 @@
 /* Brings one namespace of a failover back: its downloads, its images, and its deploy. */
 #include "ployzctl/data/failover/failover.h"
 
-#define WHY_NO_BACKUP \
-	"its backup cannot be read; to use only the copies on the machines, add --no-backup"
-
 struct attempt {
 	struct failover_task *failover;
 	const struct risk_deploy *deploy;
@@ -28,24 +25,6 @@ bool failover_open_source(struct failover_task *failover)
 						 ? SOURCE_FAILED
 						 : SOURCE_OPEN;
 	return failover->source_state == SOURCE_OPEN;
-}
-
-static void skip_service(const struct attempt *attempt, const char *service, const char *reason)
-{
-	struct pairs *skipped = &attempt->failover->request.skipped;
-	_cleanup_free_ char *key = xasprintf("%s/%s", attempt->deploy->ns, service);
-
-	if (!pairs_get(skipped, key))
-		pairs_add(skipped, key, reason);
-}
-
-static void skip_volume(const struct attempt *attempt, const char *volume)
-{
-	const struct manifest *manifest = attempt->restoration.manifest;
-
-	for (size_t i = 0; i < manifest->n_services; i++)
-		if (service_mounts(&manifest->services[i], volume))
-			skip_service(attempt, manifest->services[i].name, WHY_NO_BACKUP);
 }
 
 static int begin(struct attempt *attempt)
@@ -109,7 +88,7 @@ static int add_download(struct attempt *attempt, const struct fill *fill)
 	else
 		code = add_backup(attempt, fill);
 	if (code) {
-		skip_volume(attempt, fill->volume);
+		retry_skip_volume(&attempt->failover->request.skipped, restoration, fill->volume);
 		return code;
 	}
 	volume = &restoration->volumes[restoration->n_volumes - 1];
@@ -143,7 +122,8 @@ static int bring_volumes(struct attempt *attempt)
 				   restoration);
 	for (size_t i = 0; code == EXIT_FAILED && i < restoration->n_volumes; i++)
 		if (restoration->volumes[i].failed && restoration->volumes[i].part)
-			skip_volume(attempt, restoration->volumes[i].name);
+			retry_skip_volume(&failover->request.skipped, restoration,
+					  restoration->volumes[i].name);
 	return code;
 }
 
@@ -153,7 +133,6 @@ static int bring_images(struct attempt *attempt)
 	struct restoration *restoration = &attempt->restoration;
 	_cleanup_(layout_clear) struct layout layout = { .inventory = &attempt->inventory };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	bool needed = false;
 	int code = add_backup(attempt, NULL);
 
 	if (!code && layout_begin(&layout, restoration->catalogue, &failure) < 0)
@@ -161,12 +140,9 @@ static int bring_images(struct attempt *attempt)
 	if (!code)
 		code = restoration_images(&attempt->failover->source.repository, &layout,
 					  restoration);
-	for (char **service = attempt->deploy->images; code && *service; service++)
-		if (!pairs_get(&restoration->references, *service)) {
-			skip_service(attempt, *service, WHY_NO_BACKUP);
-			needed = true;
-		}
-	return needed || attempt->failover->ctl->signalled ? code : 0;
+	if (code && retry_skip_images(&attempt->failover->request.skipped, restoration))
+		return code;
+	return attempt->failover->ctl->signalled ? code : 0;
 }
 
 /* --- the deploy */
@@ -194,7 +170,8 @@ static int submit(struct attempt *attempt)
 			"it did not start; see `ployzctl deploy show %s`; to correct the service "
 			"first, run `ployzctl scale %s/%s=0`, fail over again, and deploy it",
 			task->deploy, restoration->ns, task->failed_service);
-		skip_service(attempt, task->failed_service, reason);
+		retry_skip_service(&attempt->failover->request.skipped, restoration->ns,
+				   task->failed_service, reason);
 	}
 	return code;
 }

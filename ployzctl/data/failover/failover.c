@@ -7,7 +7,6 @@
 
 /* How long to wait for a lease without --wait. A schedule may hold one while a machine is lost. */
 #define DEFAULT_WAIT_USEC (300 * 1000000ULL)
-#define STALE_PLANS_MAX 3
 
 struct failover_options {
 	bool no_backup;
@@ -158,8 +157,7 @@ static void print_json(const struct risk_loss *loss)
 
 /* --- the deploys */
 
-/* Deploys one namespace. Plans and deploys again only if a failed service can now be left out, or
- * if another deploy has committed meanwhile. */
+/* Deploys one namespace, with a new plan for each further attempt. */
 static int bring_back(struct failover_task *failover, const struct risk_deploy *deploy)
 {
 	const struct pairs *skipped = &failover->request.skipped;
@@ -172,7 +170,7 @@ static int bring_back(struct failover_task *failover, const struct risk_deploy *
 		int code = failover_deploy(failover, deploy);
 
 		if (is_stopped(failover->ctl) ||
-		    (skipped->count == before && (code != EXIT_STALE || ++stale > STALE_PLANS_MAX)))
+		    !retry_is_due(code, skipped->count > before, &stale))
 			return code;
 		code = plan(failover, &fresh);
 		deploy = code ? NULL : consent_deploy(fresh->losses, ns);
@@ -252,17 +250,6 @@ static int execute(struct failover_task *failover)
 	return code ?: EXIT_INTERRUPTED;
 }
 
-static bool leaves_out(const struct risk_loss *loss)
-{
-	for (size_t i = 0; i < loss->n_services; i++)
-		if (loss->services[i].reason)
-			return true;
-	for (size_t i = 0; i < loss->n_volumes; i++)
-		if (!loss->volumes[i].to)
-			return true;
-	return false;
-}
-
 static int prepare(struct failover_task *failover, char *const *names)
 {
 	struct ployzctl *ctl = failover->ctl;
@@ -304,5 +291,5 @@ int verb_failover(struct ployzctl *ctl, const struct command *command)
 		return execute(&failover);
 	if (ctl->options.json)
 		print_json(loss);
-	return readable && !leaves_out(loss) ? EXIT_DONE : EXIT_NO;
+	return readable && !consent_leaves_out(loss) ? EXIT_DONE : EXIT_NO;
 }

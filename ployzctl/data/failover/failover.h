@@ -5,9 +5,11 @@
 #ifndef PLOYZ_PLOYZCTL_FAILOVER_H
 #define PLOYZ_PLOYZCTL_FAILOVER_H
 
+#include "lib/model/cluster/quorum.h"
+#include "lib/model/rules/liveness.h"
 #include "ployzctl/data/offsite/restore.h"
 
-/* --- consent.c (pure) */
+/* --- consent.c (pure decision) */
 
 const struct risk_deploy *consent_deploy(const struct risk_loss *loss, const char *ns);
 /* Whether the namespace's deploy in `fresh` gives up nothing but what `agreed` has shown. */
@@ -18,6 +20,46 @@ bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 /* Returns a line for each service and mounted volume that the lost machines still have. The caller
  * owns the list. */
 char **consent_missing(const struct risk_loss *loss);
+/* Whether the plan lacks a service or a mounted volume. */
+bool consent_leaves_out(const struct risk_loss *loss);
+
+/* --- retry.c (pure decision); `skipped` is that of struct risk_request */
+
+/* Leaves a service out of the next plans. The first reason stays. */
+void retry_skip_service(struct pairs *skipped, const char *ns, const char *service,
+			const char *reason);
+/* The same for the services that mount a volume whose backup cannot be read. */
+void retry_skip_volume(struct pairs *skipped, const struct restoration *restoration,
+		       const char *volume);
+/* The same for the services whose image only the backup has. Returns whether there is one. */
+bool retry_skip_images(struct pairs *skipped, const struct restoration *restoration);
+/* Whether a namespace is planned and deployed again after a deploy that has ended with `code`.
+ * `skips`: that deploy has added to `skipped`. *stale_plans is 0 at first. */
+bool retry_is_due(int code, bool skips, unsigned *stale_plans);
+
+/* --- absence.c (pure decision); `names` are the ids or names that the operator has given */
+
+enum absence_store {
+	ABSENCE_ANSWERS,  /* a named machine answers */
+	ABSENCE_READY,	  /* every store answers */
+	ABSENCE_SETTLING, /* the store keeps its quorum, and may be electing leaders */
+	ABSENCE_UNNAMED,  /* it has no quorum, and some silent stores are not named */
+	ABSENCE_RECOVER,  /* it has no quorum, and all silent stores are named */
+};
+/* Adds to *ret_machines the machine that answers, or the silent stores that are not named. */
+enum absence_store absence_judge_store(const struct quorum_plan *plan, char *const *names,
+				       char ***ret_machines);
+/* Whether the machines that answer agree that the store is `usable`, or that it is not. A usable
+ * store has all its streams. */
+bool absence_store_is_settled(const struct quorum_plan *plan, bool usable);
+/* Whether the meshd that has made the list gets the machine's echoes. */
+bool absence_is_reached(const struct peer_list *list, const char *machine);
+/* Finds removed members too, because a failover may require `machine rm --force` first. */
+const struct member *absence_member(const struct snapshot *snapshot, const char *name);
+/* Returns the witnesses' verdict on the machines, which the caller clears. Sets *ret_machine
+ * (borrowed) to a machine that is not lost, if there is any. */
+struct liveness absence_judge(const struct witnesses *witnesses, char *const *machines,
+			      const char **ret_machine);
 
 /* --- machines.c */
 

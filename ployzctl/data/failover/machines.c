@@ -11,17 +11,6 @@
 
 static const struct quorum_request show = { .verb = QUORUM_SHOW };
 
-/* Finds removed members too, because a failover may require `machine rm --force` first. */
-static const struct member *find_member(const struct snapshot *snapshot, const char *name)
-{
-	const struct member *member = snapshot_member(snapshot, name);
-
-	for (size_t i = snapshot->n_members; !member && i-- > 0;)
-		if (streq(snapshot->members[i]->name, name))
-			member = snapshot->members[i];
-	return member;
-}
-
 static int refuse_alive(const char *machine, const char *reason)
 {
 	_cleanup_free_ char *hint = xasprintf("to move everything with all its data, run `ployzctl "
@@ -36,37 +25,6 @@ static int refuse_alive(const char *machine, const char *reason)
 
 /* --- the store */
 
-static bool is_named(const struct probed_machine *machine, char *const *names)
-{
-	return strv_contains(names, machine->machine) || strv_contains(names, machine->name);
-}
-
-/* Returns how many stores do not answer, and adds those that the operator has not named. */
-static size_t count_silent(const struct quorum_plan *plan, char *const *names, char ***unnamed)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < plan->n_machines; i++) {
-		const struct probed_machine *machine = &plan->machines[i];
-
-		if (machine->probe || !quorum_seat(plan->current, machine->machine))
-			continue;
-		count++;
-		if (!is_named(machine, names))
-			strv_push(unnamed, xstrdup(machine->machine));
-	}
-	return count;
-}
-
-/* Whether the machines that answer agree that the store is usable, or that it is not. */
-static bool all_report(const struct quorum_plan *plan, bool usable)
-{
-	for (size_t i = 0; i < plan->n_machines; i++)
-		if (plan->machines[i].probe && plan->machines[i].probe->usable != usable)
-			return false;
-	return true;
-}
-
 /* Waits until all answering machines report the store as `usable`. Returns 0 after the time limit
  * too, because the next request reports the error. */
 static int await_store(struct ployzctl *ctl, bool usable)
@@ -78,7 +36,7 @@ static int await_store(struct ployzctl *ctl, bool usable)
 		_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
 
 		if ((quorum_task_plan(ctl, &show, &plan, &failure) == 0 &&
-		     all_report(plan, usable) && (!usable || plan->n_streams == STREAMS_COUNT)) ||
+		     absence_store_is_settled(plan, usable)) ||
 		    boot_now_usec() > until_usec)
 			return 0;
 	} while (await_pause(ctl, CHECK_USEC) == 0);
@@ -94,15 +52,11 @@ static int await_own_echoes(struct ployzctl *ctl, const struct probed_machine *m
 
 	do {
 		_cleanup_(peer_list_freep) struct peer_list *list = NULL;
-		bool reached = false;
 
 		if (await_answer(ctl, SUBJECT_PEERS, &(struct peers_request){ .machine = NULL },
 				 REQUEST_USEC, (void *)&list, &failure) < 0)
 			break;
-		for (size_t i = 0; i < list->n_peers; i++)
-			reached |= list->peers[i].reachable &&
-				   streq(list->peers[i].machine, machine->machine);
-		if (!reached)
+		if (!absence_is_reached(list, machine->machine))
 			return 0;
 		if (boot_now_usec() > until_usec)
 			return refuse_alive(machine->machine, "it answers echoes");
@@ -138,53 +92,30 @@ static int check_store(struct ployzctl *ctl, char *const *names)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
-	_cleanup_(strv_freep) char **unnamed = NULL;
+	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_free_ char *others = NULL;
-	size_t silent = 0;
 
 	if (quorum_task_plan(ctl, &show, &plan, &failure) < 0)
 		return await_report(ctl, &failure);
-	for (size_t i = 0; i < plan->n_machines; i++)
-		if (plan->machines[i].probe && is_named(&plan->machines[i], names))
-			return refuse_alive(plan->machines[i].machine, "its meshd answers");
-	silent = count_silent(plan, names, &unnamed);
-	if (2 * silent < plan->current->n_seats || plan->n_streams == STREAMS_COUNT)
-		return silent || plan->running ? await_store(ctl, true) : 0;
-	if (!unnamed)
+	switch (absence_judge_store(plan, names, &machines)) {
+	case ABSENCE_ANSWERS:
+		return refuse_alive(machines[0], "its meshd answers");
+	case ABSENCE_READY:
+		return 0;
+	case ABSENCE_SETTLING:
+		return await_store(ctl, true);
+	case ABSENCE_RECOVER:
 		return replace_store(ctl, plan, names);
-	others = machines_phrase(unnamed);
+	case ABSENCE_UNNAMED:
+		break;
+	}
+	others = machines_phrase(machines);
 	return session_refuse(FAILURE_NO_QUORUM,
 			      "start what can return, and name all lost machines in the command",
 			      "cannot fail over: the store has no quorum without %s", others);
 }
 
 /* --- the witnesses */
-
-/* Returns the witnesses' verdict. Sets *ret_machine (borrowed) to a machine that is not lost, if
- * there is any. */
-static struct liveness judge(struct ployzctl *ctl, const struct snapshot *snapshot,
-			     char *const *machines, const char **ret_machine)
-{
-	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
-	struct liveness verdict = { .state = LIVENESS_LOST };
-
-	witnesses_begin(&witnesses, ctl->machine, snapshot);
-	if (witnesses_ask(ctl, &witnesses) < 0)
-		return verdict;
-	for (; !liveness_may_be_reached(&verdict) && *machines; machines++) {
-		struct liveness liveness = liveness_judge(&witnesses, *machines);
-
-		if (liveness.state == LIVENESS_LOST ||
-		    !strv_contains(witnesses.members, *machines)) {
-			liveness_clear(&liveness);
-			continue;
-		}
-		liveness_clear(&verdict);
-		verdict = liveness;
-		*ret_machine = *machines;
-	}
-	return verdict;
-}
 
 static int refuse_unknown(const struct snapshot *snapshot, char *const *machines,
 			  const char *machine, const struct liveness *verdict)
@@ -211,9 +142,13 @@ static int await_witnesses(struct ployzctl *ctl, const struct snapshot *snapshot
 
 	do {
 		const char *machine = NULL;
-		_cleanup_(liveness_clear) struct liveness verdict =
-			judge(ctl, snapshot, machines, &machine);
+		_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
+		_cleanup_(liveness_clear) struct liveness verdict = { .reason = NULL };
 
+		witnesses_begin(&witnesses, ctl->machine, snapshot);
+		if (witnesses_ask(ctl, &witnesses) < 0)
+			break;
+		verdict = absence_judge(&witnesses, machines, &machine);
 		if (!machine)
 			return ctl->ended ? ctl->exit_code : 0;
 		if (boot_now_usec() < until_usec)
@@ -236,7 +171,7 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret)
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (; *names; names++) {
-		const struct member *member = find_member(snapshot, *names);
+		const struct member *member = absence_member(snapshot, *names);
 
 		if (!member)
 			return machine_unknown(*names);

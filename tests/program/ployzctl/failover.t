@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 7 s
+# test: gate, 10 s
 # The requests, output and exit codes of `failover` and `volume accept`.
 # The store is real, and the daemons are fakes.
 . tests/lib/tap.sh

@@ -130,10 +130,36 @@ static void decide_missing(const struct words *options, _unused_ const char *con
 	put_list(result, "", lines);
 }
 
+static const struct row omission_rows[] = {
+	{ "a plan that brings everything back leaves nothing out", { "" }, "whole" },
+	{ "a service with a reason is left out", { "first-reason" }, "partial" },
+	{ "also the last one", { "last-reason" }, "partial" },
+	{ "so is a volume without a new machine", { "first-stays" }, "partial" },
+	{ "also the last volume", { "last-stays" }, "partial" },
+};
+
+static void decide_omission(const struct words *options, _unused_ const char *const *input,
+			    struct strbuf *result)
+{
+	/* The third items are beyond the ends of the lists. */
+	struct risk_service services[] = { { .reason = word(options, "first-reason") },
+					   { .reason = word(options, "last-reason") },
+					   { .reason = "" } };
+	struct risk_volume volumes[] = { { .to = word(options, "first-stays") ? NULL : "b" },
+					 { .to = word(options, "last-stays") ? NULL : "b" },
+					 { .to = NULL } };
+	const struct risk_loss loss = {
+		.services = services, .n_services = 2, .volumes = volumes, .n_volumes = 2
+	};
+
+	put(result, consent_leaves_out(&loss) ? "partial" : "whole");
+}
+
 int main(void)
 {
 	ROWS_CHECK(plan_rows, decide_plan);
 	ROWS_CHECK(backup_rows, decide_backup);
 	ROWS_CHECK(missing_rows, decide_missing);
+	ROWS_CHECK(omission_rows, decide_omission);
 	return tap_done();
 }
