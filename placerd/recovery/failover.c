@@ -1,4 +1,5 @@
-/* Failover (pure): plans the one deploy that brings back what a namespace had on lost machines. */
+/* Failover (pure decision): plans the one deploy that brings back what a namespace had on lost
+ * machines. */
 #include "placerd/recovery/recovery.h"
 
 #include "lib/model/namespace/assumption.h"

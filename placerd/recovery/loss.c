@@ -1,4 +1,5 @@
-/* Loss (pure): what stops with some machines, and what the commands of a recovery bring back. */
+/* Loss (pure decision): what stops with some machines, and what the commands of a recovery bring
+ * back. */
 #include "placerd/recovery/recovery.h"
 
 #include "lib/model/rules/mounts.h"

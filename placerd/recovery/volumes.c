@@ -1,4 +1,4 @@
-/* Volumes (pure): gives each lost volume of a namespace its newest copy that can be used.
+/* Volumes (pure decision): gives each lost volume of a namespace its newest copy that can be used.
  *
  * A deploy can read a copy on any machine, so only a lack of room or a refusal leads to an older
  * one. Volumes that services join return together, or not at all. */

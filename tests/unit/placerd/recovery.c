@@ -1,23 +1,11 @@
 /* Tests what the loss of machines stops, which copies and commands a recovery uses, and which
  * protection is reported as not working. */
-#include "tests/lib/move-rows.h"
+#include "tests/lib/losses.h"
 
-#include "placerd/recovery/recovery.h"
-
-#define THREE "m1; m2; m3"
-#define DB(more) SHOP(SERVICE("db", MOUNTS("data") more), "'data':{}")
-#define BOTH ",'mounts':[{'volume':'data','target':'/v'},{'volume':'logs','target':'/l'}]"
-#define DB_LOGS(logs) SHOP(SERVICE("db", BOTH), "'data':{},'logs':{" logs "}")
-#define TWO_DBS(more)                                                                 \
-	SHOP(SERVICE("a", MOUNTS("data") more) "," SERVICE("b", MOUNTS("logs") more), \
-	     "'data':{},'logs':{}")
 #define FAILOVER "; failover m1"
-#define MIB (1LL << 20)
-#define MACHINES_MAX 8
 
-/* `copies` has words `KIND:VOLUME:MACHINE:EPOCH`; a backup has no machine. Each copy has 100 MiB.
- * m1 is lost unless `lost` is set, and every machine has a store. In `expected`, a service has its
- * replicas after the loss and after the commands, and `!` counts the refused copies of a volume. */
+/* loss_case_begin() describes the inputs, and loss_text() the result. m1 is lost unless `lost` is
+ * set. */
 struct loss_row {
 	const char *name, *world, *manifest, *running, *copies, *expected;
 	const char *lost, *problems;
@@ -135,118 +123,6 @@ static const struct loss_row rows[] = {
 	  .problems = "volume-unprotected shop/data; backup-lacks-room shop/data" },
 };
 
-static void add_backup(struct risk_request *request, const char *volume, int64_t epoch)
-{
-	struct offsite_saved *saved = NULL;
-
-	if (!request->offsite)
-		request->offsite = from_text(
-			&offsite_state_schema,
-			"{'run':'r','saved':[{'namespace':'shop','images':['id-db:1']}]}");
-	saved = request->offsite->saved;
-	saved->at_s = saved->epoch = epoch;
-	strv_push(&saved->volumes, xstrdup(volume));
-	*array_add(saved->copies, saved->n_copies) = (struct offsite_volume){
-		.name = xstrdup(volume), .at_s = epoch, .epoch = epoch, .bytes = 100 * MIB
-	};
-}
-
-static void add_copy(struct volume_listed *listed, const char *kind, const char *volume,
-		     int64_t epoch)
-{
-	struct volume_copy *copy = array_add(listed->copies, listed->n_copies);
-
-	*copy = (struct volume_copy){ .ns = xstrdup("shop"),
-				      .volume = xstrdup(volume),
-				      .generation = 2,
-				      .state = COPY_LIVE,
-				      .engine_name = xstrdup("copy"),
-				      .driver = VOLUME_DIR,
-				      .bytes = 100 * MIB };
-	if (streq(kind, "old")) {
-		copy->state = COPY_REPLACED;
-		copy->generation = 1;
-	} else if (streq(kind, "standby")) {
-		copy->state = COPY_KEPT;
-		copy->generation = epoch;
-		copy->capture = codec_new(&capture_schema);
-		*copy->capture = (struct capture){ .kind = CAPTURE_STANDBY,
-						   .name = xstrdup(STANDBY_NAME),
-						   .taken = offsite_time(epoch),
-						   .epoch = epoch,
-						   .source = 2 };
-	}
-}
-
-static void prepare(const struct loss_row *row, struct world *world, struct volume_listed *listings,
-		    struct risk_request *request)
-{
-	_cleanup_(strv_freep) char **words = strv_split(row->copies, " ");
-	struct head *head = NULL;
-
-	make_world(world, row->world);
-	commit_other(world, row->manifest, row->running);
-	head = world->other_heads[0];
-	for (size_t i = 0; i < head->n_volumes; i++)
-		head->volumes[i].unsaved =
-			!manifest_volume(world->other_manifests[0], head->volumes[i].name)->backup;
-	for (size_t i = 0; i < world->n_machines; i++) {
-		listings[i] =
-			(struct volume_listed){ .verifies = true,
-						.promotes = true,
-						.marks = true,
-						.pool_bytes = -1,
-						.free_bytes = (int64_t)world->probes[i]->disk_free
-								      ?: 1024 * MIB };
-		world->views[i].copies = &listings[i];
-		world->probes[i]->features = strv_copy(features_supported);
-		for (size_t j = 0; j < head->n_services; j++)
-			see_image(world->probes[i], head->services[j].digest,
-				  head->services[j].digest);
-		strv_push(&request->stores, xstrdup(world->members[i]->id));
-	}
-	for (char **word = words; word && *word; word++) {
-		_cleanup_(strv_freep) char **parts = strv_split(*word, ":");
-		const int64_t epoch = strtol(parts[3], NULL, 10);
-
-		if (streq(parts[0], "backup"))
-			add_backup(request, parts[1], epoch);
-		else
-			add_copy(&listings[machine_index(world, parts[2])], parts[0], parts[1],
-				 epoch);
-	}
-	if (request->offsite)
-		request->offsite->saved->hash = xstrdup(head->hash);
-	request->machines = strv_split(row->lost ?: "m1", " ");
-}
-
-static char *loss_text(const struct risk_loss *loss)
-{
-	struct strbuf text = STRBUF_INIT;
-
-	strbuf_puts(&text, loss->complete ? "complete" : "partial");
-	for (size_t i = 0; i < loss->n_services; i++) {
-		const struct risk_service *service = &loss->services[i];
-
-		strbuf_printf(&text, "; %s %lld %lld", service->service, (long long)service->left,
-			      (long long)service->recovered);
-		if (service->needs)
-			strbuf_printf(&text, " needs %s", service->needs);
-	}
-	for (size_t i = 0; i < loss->n_volumes; i++) {
-		const struct risk_volume *volume = &loss->volumes[i];
-
-		strbuf_printf(&text, "; %s %s", volume->volume, risk_copy_names[volume->copy]);
-		if (volume->to)
-			strbuf_printf(&text, " %s", volume->to);
-		if (volume->refused)
-			strbuf_printf(&text, " !%zu", strv_count(volume->refused));
-	}
-	for (char **command = loss->commands; command && *command; command++)
-		strbuf_printf(&text, "; %s", *command + strlen("ployzctl "));
-	return strbuf_steal(&text);
-}
-
 static char *problems_text(const struct recovery_input *input)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
@@ -262,25 +138,17 @@ static char *problems_text(const struct recovery_input *input)
 
 static void try_loss(const struct loss_row *row)
 {
-	struct world world = { .n_machines = 0 };
-	struct volume_listed listings[MACHINES_MAX] = { 0 };
-	const struct map policies = MAP_INIT;
-	_cleanup_(risk_request_freep) struct risk_request *request =
-		codec_new(&risk_request_schema);
+	_cleanup_(loss_case_clear) struct loss_case c = { .request = NULL };
 	_cleanup_(risk_loss_freep) struct risk_loss *loss = codec_new(&risk_loss_schema);
 	_cleanup_free_ char *text = NULL, *problems = NULL;
-	struct recovery_input input = { .policies = &policies, .request = request };
 
-	prepare(row, &world, listings, request);
-	input.cluster = input_of(&world, NULL);
-	loss_plan(&input, request->machines, loss);
+	loss_case_begin(&c, row->world, row->manifest, row->running, row->copies);
+	c.request->machines = strv_split(row->lost ?: "m1", " ");
+	loss_plan(loss_case_input(&c), c.request->machines, loss);
 	text = loss_text(loss);
 	is(text, row->expected, row->name);
-	problems = problems_text(&input);
+	problems = problems_text(&c.input);
 	is(problems, row->problems ?: "", "and its problems");
-	for (size_t i = 0; i < world.n_machines; i++)
-		codec_clear(&volume_listed_schema, &listings[i]);
-	end_world(&world);
 }
 
 static void test_used_space(void)
@@ -298,6 +166,44 @@ static void test_used_space(void)
 	is_int(scenario.machines->copies->free_bytes, -1, "an unknown size stays unknown");
 }
 
+/* m1 has 1000 MiB, of which `used` are in use. `room` is the free space that its agentd reports for
+ * volumes, and `other` that of m2. `saved` is the size of the backup, or 0 if there is none. */
+static const struct sizes_row {
+	const char *name;
+	int64_t used, room, other, saved;
+	bool protection, empty, expected;
+} sizes_rows[] = {
+	{ "no size matters if everything fits twice", 100, 900, 900, .expected = false },
+	{ "they do if a machine has less room", 100, 900, 100, .expected = true },
+	{ "not if that room is unknown", 100, 900, -1, .expected = false },
+	{ "nor for a machine without copies", 100, 900, 100, .empty = true, .expected = false },
+	{ "nor if its own room is unknown", 100, -1, 100, .expected = false },
+	{ "nor for the check of standbys", 100, 900, 100, .protection = true, .expected = false },
+	{ "they do if a backup's snapshot may not fit", 600, 400, 900, 1, true, .expected = true },
+	{ "not if it fits", 100, 900, 900, 800, true, .expected = false },
+	{ "a restore also needs room for the backups", 100, 900, 900, 800, .expected = true },
+	{ "which small ones find", 100, 900, 900, 100, .expected = false },
+	{ "the probe says nothing about another disk", 100, 800, 900, 1, true, .expected = true },
+};
+
+static void try_sizes(const struct sizes_row *row)
+{
+	_cleanup_(loss_case_clear) struct loss_case c = { .request = NULL };
+	_cleanup_free_ char *copies = xasprintf("%s %s", row->empty ? "" : "live:data:m1:1",
+						row->saved ? "backup:data:-:6" : "");
+
+	loss_case_begin(&c, "m1; m2", DB(""), "db.0@m1=ready", copies);
+	c.world.probes[0]->disk = 1000 * MIB;
+	c.world.probes[0]->disk_free = (uint64_t)((1000 - row->used) * MIB);
+	c.listings[0].free_bytes = row->room * MIB;
+	c.listings[1].free_bytes = row->other * MIB;
+	c.request->protection = row->protection;
+	if (row->saved)
+		c.request->offsite->saved->copies->bytes = row->saved * MIB;
+	is_int(protection_needs_sizes(loss_case_input(&c), c.world.views), row->expected,
+	       row->name);
+}
+
 int main(void)
 {
 	long blocks = 0;
@@ -306,6 +212,8 @@ int main(void)
 	blocks = blocks_live;
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_loss(&rows[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(sizes_rows); i++)
+		try_sizes(&sizes_rows[i]);
 	test_used_space();
 	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();
