@@ -8,26 +8,17 @@
 
 #define FILE_MAX_BYTES ((size_t)4 << 20)
 #define STOP_USEC (3600 * 1000000ULL) /* the container has a grace period of its own */
-#define NOT_MODIFIED 304
-#define NOT_FOUND 404
-
-enum original_step { STEP_POLICY, STEP_PROCESS, STEP_END };
 
 struct original_change {
 	struct stopped_project *project;
-	const struct original *original;
-	enum original_step step;
 	struct engine_request *request;
 };
 struct stopped_project {
 	struct agentd *agentd;
 	struct takeover_order *order;
+	struct originals originals;
 	struct original_change *changes; /* one for each container */
-	bool checks;			 /* they are stopped once more, which must change nothing */
-	bool returns;			 /* the containers are being started again */
 	bool in_doubt;			 /* the store may have lost the commit */
-	char *error;			 /* of the last request that has failed, or NULL */
-	bool has_failed;		 /* in the current pass over the containers */
 };
 
 static char *path_of(const struct agentd *agentd, const char *ns)
@@ -48,10 +39,7 @@ static struct stopped_project *project_add(struct agentd *agentd,
 	project->agentd = agentd;
 	project->order = codec_copy(&takeover_order_schema, order);
 	project->changes = xcalloc(count_of(project) + 1, sizeof(*project->changes));
-	for (size_t i = 0; i < count_of(project); i++)
-		project->changes[i] = (struct original_change){
-			.project = project, .original = &project->order->project->containers[i]
-		};
+	originals_init(&project->originals, project->order->project);
 	map_put(&agentd->takeovers->stopped, order->command.ns, project);
 	return project;
 }
@@ -63,7 +51,7 @@ static void project_free(void *value)
 	for (size_t i = 0; i < count_of(project); i++)
 		engine_cancel(project->changes[i].request);
 	free(project->changes);
-	free(project->error);
+	originals_clear(&project->originals);
 	takeover_order_free(project->order);
 	free(project);
 }
@@ -119,80 +107,25 @@ static void on_changed(const struct engine_answer *answer, void *userdata)
 	struct stopped_project *project = change->project;
 
 	change->request = NULL;
-	if (!engine_ok(answer) && answer->status != NOT_MODIFIED &&
-	    !(project->returns && answer->status == NOT_FOUND)) {
-		free(project->error);
-		project->error =
-			xasprintf("cannot %s container %s: %s", project->returns ? "start" : "stop",
-				  change->original->name, answer->message);
-		project->has_failed = true;
-	} else if (project->checks && !project->returns && answer->status != NOT_MODIFIED) {
-		free(project->error);
-		project->error = xasprintf("another program has started container %s again, so the "
-					   "copy may lack its writes",
-					   change->original->name);
-		project->has_failed = true;
-	}
+	originals_take_answer(&project->originals, (size_t)(change - project->changes), answer);
 	advance(project);
 }
 
-static void send_step(struct original_change *change)
-{
-	const bool returns = change->project->returns;
-	const char *action = returns ? "start" : "stop";
-	_cleanup_free_ char *id = http_escape(change->original->id, ""), *path = NULL;
-	_cleanup_json_ json_t *body = NULL;
-
-	if (change->step == STEP_POLICY && change->original->starts_at_boot) {
-		body = json_pack("{s:{s:s}}", "RestartPolicy", "Name", returns ? "always" : "no");
-		action = "update";
-	}
-	change->step = body ? STEP_PROCESS : STEP_END;
-	if (!body && returns && !change->original->running)
-		return;
-	path = xasprintf("/containers/%s/%s", id, action);
-	engine_ask(change->project->agentd->engine, "POST", path, body,
-		   body || returns ? ENGINE_USEC : STOP_USEC, on_changed, change, &change->request);
-}
-
-static bool is_open(const struct original_change *change)
-{
-	return change->request || change->step != STEP_END;
-}
-
-static bool is_due(const struct stopped_project *project, const struct original_change *change)
-{
-	const int64_t stage = change->original->stage;
-
-	for (size_t i = 0; i < count_of(project); i++) {
-		const int64_t other = project->changes[i].original->stage;
-
-		if (is_open(&project->changes[i]) &&
-		    (project->returns ? other < stage : other > stage))
-			return false;
-	}
-	return !change->request && change->step != STEP_END &&
-	       (project->returns || !project->has_failed);
-}
-
-static bool is_busy(const struct stopped_project *project)
-{
-	for (size_t i = 0; i < count_of(project); i++)
-		if (project->changes[i].request)
-			return true;
-	return false;
-}
-
-/* A step without a request can make an earlier container due. */
 static void send_due(struct stopped_project *project)
 {
-	for (bool sent = true; sent;) {
-		sent = false;
-		for (size_t i = 0; i < count_of(project); i++)
-			if (is_due(project, &project->changes[i])) {
-				send_step(&project->changes[i]);
-				sent = true;
-			}
+	for (struct original_request next; originals_next(&project->originals, &next);) {
+		struct original_change *change = &project->changes[next.index];
+		_cleanup_free_ char *id =
+			http_escape(project->order->project->containers[next.index].id, "");
+		_cleanup_free_ char *path = xasprintf("/containers/%s/%s", id, next.action);
+		_cleanup_json_ json_t *body =
+			next.policy ? json_pack("{s:{s:s}}", "RestartPolicy", "Name", next.policy)
+				    : NULL;
+
+		change->project = project;
+		engine_ask(project->agentd->engine, "POST", path, body,
+			   streq(next.action, "stop") ? STOP_USEC : ENGINE_USEC, on_changed, change,
+			   &change->request);
 	}
 }
 
@@ -202,11 +135,11 @@ static void advance(struct stopped_project *project)
 	const struct agent_command *command = &project->order->command;
 
 	send_due(project);
-	if (is_busy(project))
+	if (originals_are_busy(&project->originals))
 		return;
 	steps_notify(project->agentd, command->deploy, command->ns, NULL,
-		     project->has_failed ? VOLUME_STEP_FAILED : VOLUME_STEP_DONE);
-	if (!project->returns || project->has_failed)
+		     project->originals.has_failed ? VOLUME_STEP_FAILED : VOLUME_STEP_DONE);
+	if (!originals_have_returned(&project->originals))
 		return;
 	log_notice("Compose project %s is as before deploy %s", command->ns, command->deploy);
 	forget(project);
@@ -214,9 +147,8 @@ static void advance(struct stopped_project *project)
 
 static void stop(struct stopped_project *project, bool check)
 {
-	for (size_t i = 0; check && !project->checks && i < count_of(project); i++)
-		project->changes[i].step = STEP_PROCESS;
-	project->checks |= check;
+	if (check)
+		originals_check(&project->originals);
 	send_due(project);
 }
 
@@ -240,13 +172,10 @@ static bool remove_candidates(const struct stopped_project *project)
  */
 static void begin_return(struct stopped_project *project)
 {
-	project->has_failed |= !project->returns;
-	if (is_busy(project) || !project->agentd->adopted || remove_candidates(project))
+	if (!originals_end_stop(&project->originals) || !project->agentd->adopted ||
+	    remove_candidates(project))
 		return;
-	project->returns = true;
-	project->has_failed = false;
-	for (size_t i = 0; i < count_of(project); i++)
-		project->changes[i].step = STEP_POLICY;
+	originals_return(&project->originals);
 	advance(project);
 }
 
@@ -256,12 +185,12 @@ static void answer_step(struct bus_call *call, const struct stopped_project *pro
 {
 	struct volume_step step = { .state = VOLUME_STEP_DONE };
 
-	if (project && project->has_failed && project->returns == returns)
-		step = (struct volume_step){ .state = VOLUME_STEP_FAILED,
-					     .reason = project->error,
-					     .hint = NEXT_REPEAT };
-	else if (project && (returns || is_busy(project)))
-		step.state = VOLUME_STEP_RUNNING;
+	if (project)
+		step.state = (int)originals_state(&project->originals, returns);
+	if (project && step.state == VOLUME_STEP_FAILED) {
+		step.reason = project->originals.error;
+		step.hint = NEXT_REPEAT;
+	}
 	bus_call_ok(call, &step);
 }
 
@@ -281,8 +210,8 @@ void takeover_serve(struct bus_call *call, void *request, void *userdata)
 			       path, strerror(-r));
 		return;
 	}
-	if (project && (!streq(project->order->command.deploy, order->command.deploy) ||
-			(order->project && project->returns))) {
+	if (project &&
+	    !originals_accept(&project->originals, project->order->command.deploy, order)) {
 		bus_call_failf(call, FAILURE_REFUSED, NEXT_REPEAT,
 			       "cannot change the Compose project %s: the takeover by deploy %s is "
 			       "being undone",
@@ -291,7 +220,7 @@ void takeover_serve(struct bus_call *call, void *request, void *userdata)
 	}
 	if (order->project)
 		stop(project ?: project_add(agentd, order), order->check);
-	else if (project && !project->returns)
+	else if (project && !project->originals.returns)
 		begin_return(project);
 	answer_step(call, map_get(&agentd->takeovers->stopped, ns), !order->project);
 }
@@ -332,11 +261,11 @@ void takeover_check(const struct agentd *agentd, struct problem_list *list)
 				"Compose project %s stays stopped, because the store has lost the "
 				"outcome of deploy %s",
 				i->key, deploy);
-		else if (project->returns && project->error)
+		else if (project->originals.returns && project->originals.error)
 			problem_raise(list, PROBLEM_TAKEOVER_UNSETTLED, OBJECT_OF(i->key),
 				      next_step_new("run `docker compose up -d --force-recreate` "
 						    "on that machine"),
 				      "Compose project %s does not run again after deploy %s: %s",
-				      i->key, deploy, project->error);
+				      i->key, deploy, project->originals.error);
 	}
 }

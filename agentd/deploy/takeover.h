@@ -11,6 +11,65 @@ struct takeovers {
 	LIST_HEAD(, project_search) searches;
 };
 
+/* --- labels.c (pure decision) */
+
+enum project_role {
+	PROJECT_UNRELATED,
+	PROJECT_MEMBER,	  /* the takeover stops it */
+	PROJECT_OBSTACLE, /* it prevents the takeover */
+};
+/* Judges an item of the engine's list of containers. */
+enum project_role labels_role(const json_t *listed, const char *ns);
+/* Adds a volume of the engine to `found` if it belongs to the project. `devices` gets it if it
+ * binds a directory. */
+void labels_add_volume(struct takeover *found, struct pairs *devices, const json_t *volume,
+		       const char *ns);
+/* Adds a container, from its inspection and from its item in the list. */
+void labels_add_container(struct takeover *found, const struct pairs *devices, const json_t *json,
+			  const json_t *item);
+
+/* --- originals.c (pure decision) */
+
+enum original_step { ORIGINAL_POLICY, ORIGINAL_PROCESS, ORIGINAL_END };
+struct original_progress {
+	enum original_step step; /* the next one */
+	bool is_waiting;	 /* for the engine's answer */
+};
+/* A pass over the containers of a project. The first one stops them. */
+struct originals {
+	const struct takeover *project;
+	struct original_progress *progress; /* one for each container */
+	bool checks;	 /* they are stopped once more, which must change nothing */
+	bool returns;	 /* the containers are being started again */
+	bool has_failed; /* in the current pass */
+	char *error;	 /* of the last request that has failed, or NULL */
+};
+struct original_request {
+	size_t index;	    /* of the container */
+	const char *action; /* the last part of the engine's path */
+	const char *policy; /* the restart policy to set, or NULL */
+};
+/* Borrows the project. */
+void originals_init(struct originals *originals, const struct takeover *project);
+void originals_clear(struct originals *originals);
+/* Takes a request that the caller must send now. Returns false if none is due. */
+bool originals_next(struct originals *originals, struct original_request *ret);
+void originals_take_answer(struct originals *originals, size_t index,
+			   const struct engine_answer *answer);
+bool originals_are_busy(const struct originals *originals);
+/* Begins the check before the commit, unless it has begun. */
+void originals_check(struct originals *originals);
+/* Prevents further stops. Returns whether every request is answered, so that the return may begin.
+ */
+bool originals_end_stop(struct originals *originals);
+void originals_return(struct originals *originals);
+bool originals_have_returned(const struct originals *originals);
+/* Returns the answer to an order to stop the containers, or with `returns` to start them. */
+enum step_state originals_state(const struct originals *originals, bool returns);
+/* Whether an order may be executed while the takeover by deploy `stopper` is not settled. */
+bool originals_accept(const struct originals *originals, const char *stopper,
+		      const struct takeover_order *order);
+
 /* --- project.c */
 
 /* Serves agentd.project; `userdata` is the struct agentd. */

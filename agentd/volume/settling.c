@@ -1,4 +1,5 @@
-/* Settling (pure): the transitions of a copy's state, by a deploy's commands and by heads. */
+/* Settling (pure decision): the transitions of a copy's state, by a deploy's commands and by heads.
+ */
 #include "agentd/volume/volume.h"
 
 bool settling_permits(enum copy_state from, enum copy_state to, bool own)

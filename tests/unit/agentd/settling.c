@@ -171,11 +171,61 @@ static void expiry(void)
 	}
 }
 
+static void takeovers(void)
+{
+	static const struct {
+		const char *name;
+		int64_t store, sequence, committed; /* store 0: there is no head */
+		const char *open, *failed;
+		size_t services;
+		enum settlement expected;
+	} outcomes[] = {
+		{ "a project stays stopped while its deploy is open", 2, 10, 3, "d1", NULL, 0,
+		  SETTLING_WAIT },
+		{ "also after a further entry of that deploy", 2, 11, 3, "d1", NULL, 0,
+		  SETTLING_WAIT },
+		{ "and if another deploy has failed", 2, 10, 3, "d1", "d0", 0, SETTLING_WAIT },
+		{ "it returns if the open deploy has failed", 2, 10, 3, "d1", "d1", 0,
+		  SETTLING_DISCARD },
+		{ "or is closed without a commit", 2, 11, 3, NULL, NULL, 0, SETTLING_DISCARD },
+		{ "or another deploy has closed it", 2, 11, 3, "d2", NULL, 0, SETTLING_DISCARD },
+		{ "it stays stopped after the commit", 2, 11, 0, NULL, NULL, 1, SETTLING_LIVE },
+		{ "also if the services were removed later", 2, 20, 15, NULL, NULL, 0,
+		  SETTLING_LIVE },
+		{ "and if a restored store has services", 3, 11, 0, NULL, NULL, 1, SETTLING_LIVE },
+		{ "a restored store without them may have lost the commit", 3, 50, 3, NULL, NULL, 0,
+		  SETTLING_DOUBT },
+		{ "the services of an older head prove nothing", 2, 9, 3, NULL, NULL, 1,
+		  SETTLING_DOUBT },
+		{ "nor do those of the opening entry", 2, 10, 3, "d1", NULL, 1, SETTLING_WAIT },
+		{ "nor does a missing head", 0, 0, 0, NULL, NULL, 0, SETTLING_DOUBT },
+	};
+	const struct agent_command command = { .deploy = (char *)"d1",
+					       .generation = 2,
+					       .opened = OPENED };
+
+	for (size_t i = 0; i < ARRAY_SIZE(outcomes); i++) {
+		struct open_deploy open = { .deploy = (char *)outcomes[i].open,
+					    .generation = outcomes[i].store };
+		const struct head head = { .revision = 1,
+					   .committed = outcomes[i].committed,
+					   .generation = outcomes[i].store,
+					   .n_services = outcomes[i].services,
+					   .open = outcomes[i].open ? &open : NULL };
+		const struct settling_input input = { .head = outcomes[i].store ? &head : NULL,
+						      .sequence = (uint64_t)outcomes[i].sequence,
+						      .failed = outcomes[i].failed };
+
+		is_int(settling_takeover(&command, &input), outcomes[i].expected, outcomes[i].name);
+	}
+}
+
 int main(void)
 {
 	heads();
 	commands();
 	names();
 	expiry();
+	takeovers();
 	return tap_done();
 }
