@@ -131,6 +131,7 @@ static int read_project(struct project *project, const struct project_options *o
 {
 	int code = 0;
 
+	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
 	code = project_read(project, &options->files);
 	/* Each service then runs the image that its build would be tagged with. */
@@ -255,7 +256,7 @@ static int supply(struct project *project, struct deploy_task *task,
 	if (code || dry_run)
 		return code;
 	code = takeover_check_search(project, plan) ?: mistakes_confirm(task, plan, false);
-	if (!code && task->takeover && !options->take_over)
+	if (!code)
 		code = takeover_confirm(project);
 	if (code)
 		return code;
@@ -329,34 +330,12 @@ static int check_options(const struct project_options *options)
 	return 0;
 }
 
-static int add_takeover(const struct project *project, const struct project_options *options,
-			struct deploy_task *task)
+/* Returns the option that asks for new images, or NULL. */
+static const char *image_option(const struct project_options *options)
 {
-	const bool is_first = !project->head || head_is_empty(project->head);
-
-	if (!project->takeover.found && options->take_over && is_first)
-		return session_refuse(FAILURE_NOT_FOUND,
-				      "find its name with `docker compose ls` on the server, and "
-				      "write it as `name` into the Compose file",
-				      "cannot take over Compose project %s: no upgraded machine "
-				      "has its containers or volumes",
-				      project->manifest->ns);
-	if (!project->takeover.found && options->take_over)
-		terminal_line(stderr,
-			      "warning: --take-over has no effect, because namespace %s is already "
-			      "deployed",
-			      project->manifest->ns);
-	if (!project->takeover.found)
-		return 0;
-	if (options->pull || options->build)
-		return session_refuse(
-			FAILURE_INVALID, "use that option in the next deploy",
-			"cannot use %s: a takeover keeps the images of the Compose project",
-			options->pull ? "--pull" : "--build");
-	task->takeover = project->takeover.found;
-	task->digests = &project->takeover.digests;
-	task->hostnames = project->takeover.hostnames;
-	return 0;
+	if (options->pull)
+		return "--pull";
+	return options->build ? "--build" : NULL;
 }
 
 int verb_deploy(struct ployzctl *ctl, const struct command *command)
@@ -382,7 +361,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	if (!code)
 		code = read_project(&project, options);
 	if (!code)
-		code = add_takeover(&project, options, &task);
+		code = takeover_add(&project, image_option(options), &task);
 	if (!code && options->watch)
 		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
 	if (!code && options->approved)

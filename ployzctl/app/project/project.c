@@ -84,8 +84,7 @@ static const struct takeover *get_takeover(void *userdata)
 {
 	struct project *project = userdata;
 
-	if (!read_head(project) &&
-	    !(project->head && (project->head->n_services || project->head->lineage)))
+	if (!read_head(project))
 		project->head_code = takeover_search(project);
 	return project->takeover.found;
 }

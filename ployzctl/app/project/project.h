@@ -12,11 +12,13 @@
 
 /* What a first deploy knows of the Compose project that a machine runs under its name. */
 struct project_takeover {
-	bool is_declined, is_searched;
+	bool is_requested, is_declined; /* by --take-over and --no-take-over */
+	bool is_searched;
 	char **unsearched;		 /* the machines that have not answered */
 	char **older;			 /* those whose version prevents a search */
 	struct takeover *found;		 /* NULL: there is nothing to take over */
 	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
+	char **remarks;			 /* the notes and warnings that are not printed yet */
 };
 
 /* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
@@ -54,16 +56,41 @@ void notes_print(const struct project *project);
 /* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
 char *notes_hash(const struct project *project);
 
-/* --- takeover.c */
+/* --- takeover-decide.c (pure decision): the int functions return 0, or a negative errno and set
+ * `failure` */
 
-/* Asks the machines for the project, once. The namespace has no services. */
-int takeover_search(struct project *project);
-/* Chooses the sources of the manifest's volumes, and gives the services their running images. */
-int takeover_prepare(struct project *project);
+#define NEXT_NO_TAKEOVER "to deploy without its data, add --no-take-over"
+
+/* Whether the machines are asked for the project now. `head` may be NULL. */
+bool takeover_decide_search(const struct project_takeover *takeover, const struct head *head);
+/* Sets `found` and `unsearched` from the machines' answers. */
+int takeover_decide_machine(struct project_takeover *takeover, const struct answers *answers,
+			    struct failure *failure);
+/* Chooses the sources of the manifest's volumes, and gives the services their running images. It
+ * clears `found` if there is nothing to stop or to copy. */
+int takeover_decide_data(struct project *project, struct failure *failure);
+/* `image_option` is --pull or --build if the command has one of them, and otherwise NULL. */
+int takeover_decide_options(struct project *project, const char *image_option,
+			    struct failure *failure);
 /* Refuses new volumes if a machine takes part in the plan, but has failed in the search. */
+int takeover_decide_plan(const struct project_takeover *takeover, const struct plan *plan,
+			 struct failure *failure);
+enum takeover_consent { TAKEOVER_PROCEEDS, TAKEOVER_ASKS, TAKEOVER_LACKS_CONSENT };
+enum takeover_consent takeover_decide_consent(const struct project_takeover *takeover,
+					      bool has_terminal);
+
+/* --- takeover.c: carries those decisions out, and prints their results */
+
+struct deploy_task;
+
+/* Asks the machines for the project, at most once. The head has been read. */
+int takeover_search(struct project *project);
+int takeover_prepare(struct project *project);
+/* Makes the task a takeover if there is a project; the task borrows from `project`. */
+int takeover_add(struct project *project, const char *image_option, struct deploy_task *task);
 int takeover_check_search(const struct project *project, const struct plan *plan);
 void takeover_print(const struct project *project, FILE *to);
-/* Shows what the deploy takes, and asks. */
+/* Shows what the deploy takes, and asks, unless no consent is needed. */
 int takeover_confirm(const struct project *project);
 void takeover_clear(struct project_takeover *takeover);
 

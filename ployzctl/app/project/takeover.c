@@ -1,56 +1,31 @@
 /* Prepares the first deploy of a project that Compose has run on one of the machines. */
 #include "ployzctl/app/project/project.h"
 
-#include "lib/model/rules/hostname.h"
-#include "ployzctl/app/images/images.h"
-#include "ployzctl/client/compose/mounts.h"
-
-#define NEXT_DECLINE "to deploy without its data, add --no-take-over"
+#include "ployzctl/client/deploy/deploy.h"
 
 void takeover_clear(struct project_takeover *takeover)
 {
 	takeover_free(takeover->found);
 	strv_free(takeover->unsearched);
 	strv_free(takeover->older);
+	strv_free(takeover->remarks);
 	pairs_free(&takeover->digests);
 	pairs_free(&takeover->hostnames);
 }
 
 /* --- the search */
 
-static int rank_of(const struct takeover *found)
+/* The request passes the session's machine, which therefore needs the feature too. */
+static bool can_search(const struct ployzctl *ctl, const struct keyring *keyring,
+		       const char *machine)
 {
-	if (!found)
-		return 0;
-	return takeover_running(found) ? 2 : found->n_containers || found->volumes.count;
-}
+	const char *const both[] = { machine, ctl->local ?: ctl->machine };
+	struct support_tally tally = { .feature = FEATURE_CONTINUITY };
 
-/* A project that runs precedes the remains of one on another machine. */
-static int choose(struct project *project, const struct answers *answers)
-{
-	const struct takeover *best = NULL, *equal = NULL;
-
-	for (size_t i = 0; i < answers->count; i++) {
-		const struct machine_answer *answer = &answers->items[i];
-
-		if (answer->failure.code == FAILURE_NOT_READY)
-			return session_report(&answer->failure);
-		if (!answer->value && answer->failure.cause != CAUSE_UNAUTHORISED)
-			strv_push(&project->takeover.unsearched, xstrdup(answer->machine));
-		if (rank_of(answer->value) > rank_of(best)) {
-			best = answer->value;
-			equal = NULL;
-		} else if (best && rank_of(answer->value) == rank_of(best)) {
-			equal = answer->value;
-		}
-	}
-	if (equal)
-		return session_refuse(
-			FAILURE_REFUSED, "let it run on only one of them; " NEXT_DECLINE,
-			"cannot take over the Compose project: machines %s and %s both have it",
-			best->machine, equal->machine);
-	project->takeover.found = codec_copy(&takeover_schema, best);
-	return best ? features_require(project->ctl, FEATURE_CONTINUITY, "deploy --take-over") : 0;
+	for (size_t i = 0; i < ARRAY_SIZE(both); i++)
+		support_count(&tally, map_get(&keyring->facts, both[i]),
+			      keyring_features(keyring, both[i]));
+	return support_judge(&tally) == SUPPORT_ALL;
 }
 
 int takeover_search(struct project *project)
@@ -59,39 +34,26 @@ int takeover_search(struct project *project)
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 	const struct project_ref request = { (char *)project->compose.ns };
-	const char *feature = feature_name(FEATURE_CONTINUITY);
 	struct ployzctl *ctl = project->ctl;
 
-	if (project->takeover.is_declined || project->takeover.is_searched)
+	if (!takeover_decide_search(&project->takeover, project->head))
 		return 0;
 	project->takeover.is_searched = true;
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
-		if (!strv_contains(keyring_features(&keyring, i->key), feature) ||
-		    !strv_contains(keyring_features(&keyring, ctl->local ?: ctl->machine), feature))
+		if (!can_search(ctl, &keyring, i->key))
 			strv_push(&project->takeover.older, xstrdup(i->key));
 		else
 			answers_ask(ctl, &answers, SUBJECT_AGENT_PROJECT, i->key, &request,
 				    REQUEST_USEC);
-	return await_answers(ctl, &answers) < 0 ? await_report(ctl, NULL)
-						: choose(project, &answers);
-}
-
-int takeover_check_search(const struct project *project, const struct plan *plan)
-{
-	bool starts_empty = false;
-
-	for (size_t i = 0; i < plan->n_volumes; i++)
-		starts_empty |= plan->volumes[i].new_ && !project->takeover.found;
-	for (char **machine = project->takeover.unsearched; starts_empty && machine && *machine;
-	     machine++)
-		if (!strv_contains(plan->unreachable, *machine))
-			return session_refuse(FAILURE_REFUSED, NEXT_REPEAT "; " NEXT_DECLINE,
-					      "cannot create empty volumes: Compose may run this "
-					      "project on machine %s",
-					      *machine);
-	return 0;
+	if (await_answers(ctl, &answers) < 0)
+		return await_report(ctl, NULL);
+	if (takeover_decide_machine(&project->takeover, &answers, &failure) < 0)
+		return session_report(&failure);
+	return project->takeover.found
+		       ? features_require(ctl, FEATURE_CONTINUITY, "deploy --take-over")
+		       : 0;
 }
 
 static void warn_of_machines(const struct project_takeover *takeover)
@@ -112,237 +74,46 @@ static void warn_of_machines(const struct project_takeover *takeover)
 			older);
 }
 
-/* --- the data */
-
-static const char *source_of(const struct project *project, const char *volume)
+static void print_remarks(struct project_takeover *takeover)
 {
-	const struct pairs *labelled = &project->takeover.found->volumes;
-	const struct compose *c = &project->compose;
-	const char *source = NULL;
-
-	for (size_t i = 0; i < project->manifest->n_services; i++) {
-		const struct service *service = &project->manifest->services[i];
-
-		for (size_t j = 0; !source && j < service->n_mounts; j++)
-			if (streq(service->mounts[j].volume, volume))
-				source = binds_original_source(c, service->name,
-							       service->mounts[j].target);
-	}
-	for (size_t i = 0; !source && i < labelled->count; i++)
-		if (streq(compose_name(c, labelled->items[i].key), volume))
-			source = labelled->items[i].value;
-	return source;
-}
-
-static bool is_committed(const struct project *project, const char *volume)
-{
-	const struct head_volume *record =
-		project->head && volume ? head_volume(project->head, volume, NULL) : NULL;
-
-	return record && !record->uncommitted;
-}
-
-/* A volume of the cluster is usually newer than a project that is stopped, as after `volume adopt`.
- */
-static void add_sources(const struct project *project, struct takeover *found)
-{
-	for (size_t i = 0; i < project->manifest->n_volumes; i++) {
-		const char *volume = project->manifest->volumes[i].name,
-			   *source = source_of(project, volume);
-
-		if (source && (!is_committed(project, volume) || takeover_running(found)))
-			pairs_add(&found->sources, volume, source);
-		else if (source)
-			terminal_line(stderr,
-				      "note: volume %s keeps the cluster's data, and not what "
-				      "Compose has left in %s",
-				      volume, source);
-		else if (!found->n_containers && !is_committed(project, volume))
-			terminal_line(stderr,
-				      "warning: volume %s begins empty, because no container shows "
-				      "where Compose has its data; for a directory, run `docker "
-				      "compose create` on machine %s first",
-				      volume, found->machine);
-	}
-}
-
-/* Only a committed service or an original container shows where such a volume belongs. */
-static int check_anonymous(const struct project *project, const char *service)
-{
-	const struct head *head = project->head;
-	_cleanup_free_ char *prefix = xasprintf(TAKEOVER_ANONYMOUS "%s-", service), *hint = NULL;
-
-	for (size_t i = 0; head && !head_service(head, service) && i < head->n_volumes; i++) {
-		const char *volume = head->volumes[i].name;
-
-		if (!str_starts(volume, prefix) || manifest_volume(project->manifest, volume))
-			continue;
-		hint = xasprintf("declare a volume of that name and mount it at its path, or run "
-				 "`ployzctl volume rm %s/%s`",
-				 head->ns, volume);
-		return session_refuse(
-			FAILURE_REFUSED, hint,
-			"cannot start service %s: it would lack its data in volume %s", service,
-			volume);
-	}
-	return 0;
-}
-
-static bool is_copied(const struct takeover *found, const char *source)
-{
-	for (size_t i = 0; i < found->sources.count; i++)
-		if (streq(found->sources.items[i].value, source))
-			return true;
-	return false;
-}
-
-static bool is_writable(const struct project *project, const struct original *original,
-			const char *target)
-{
-	const struct node *service =
-		node_get(node_get(project->compose.project, "services"), original->service);
-
-	NODE_EACH (mount, node_get(service, "volumes"))
-		if (streq(compose_text(mount, "target"), target))
-			return node_boolean(node_get(mount, "read_only")) <= 0;
-	return false;
-}
-
-static bool keeps_target(const struct project *project, const struct service *service,
-			 const char *target)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (streq(service->mounts[i].target, target))
-			return !service->mounts[i].volume ||
-			       is_committed(project, service->mounts[i].volume);
-	return false;
-}
-
-static void warn_of_mounts(const struct project *project, const struct original *original,
-			   const struct service *service)
-{
-	if (!service && original->running)
-		terminal_line(stderr,
-			      "warning: container %s is stopped too, and no service replaces it",
-			      original->name);
-	for (size_t i = 0; i < original->mounts.count; i++) {
-		const struct pair *mount = &original->mounts.items[i];
-		const bool is_file = service && settings_get(&service->files, mount->key);
-
-		if (is_copied(project->takeover.found, mount->value) ||
-		    (service && keeps_target(project, service, mount->key)))
-			continue;
-		if (is_file && is_writable(project, original, mount->key))
-			terminal_line(stderr,
-				      "warning: service %s gets %s from this directory, without "
-				      "what its container has written to %s on machine %s",
-				      service->name, mount->key, mount->value,
-				      project->takeover.found->machine);
-		else if (!is_file && !str_starts(mount->value, "/etc/"))
-			terminal_line(stderr,
-				      "warning: the data that container %s has at %s is not "
-				      "copied, and stays in %s",
-				      original->name, mount->key, mount->value);
-	}
-}
-
-static void warn_of_volumes(const struct project *project, const struct takeover *found)
-{
-	for (size_t i = 0; i < found->volumes.count; i++) {
-		const struct pair *volume = &found->volumes.items[i];
-		const char *name = compose_name(&project->compose, volume->key);
-
-		if (!is_copied(found, volume->value) && !is_committed(project, name) &&
-		    *volume->value != '/')
-			terminal_line(
-				stderr,
-				"warning: no service mounts %s, so it is not copied; before one "
-				"does, run `ployzctl volume adopt %s/%s --on %s --from %s`",
-				volume->value, project->manifest->ns, name, found->machine,
-				volume->value);
-	}
-}
-
-/* --- the containers */
-
-/* `stages` has the services whose stage is known. The manifest has no cycle. */
-static json_int_t stage_of(const struct manifest *manifest, const char *name, json_t *stages)
-{
-	const struct service *service = manifest_service(manifest, name);
-	json_int_t stage = 0;
-
-	if (!service)
-		return (json_int_t)manifest->n_services;
-	if (json_object_get(stages, name))
-		return json_integer_value(json_object_get(stages, name));
-	for (char **other = service->depends_on; other && *other; other++) {
-		const json_int_t above = stage_of(manifest, *other, stages) + 1;
-
-		stage = MAX2(stage, above);
-	}
-	json_object_set_new(stages, name, json_integer(stage));
-	return stage;
-}
-
-static void keep_image(struct project *project, struct service *service,
-		       const struct original *original)
-{
-	struct node *build = node_get(project->compose.builds, service->name);
-	_cleanup_free_ char *slot = xasprintf("%s.0", service->name);
-	_cleanup_free_ char *wanted = image_tagged(service->image),
-			    *running = image_tagged(original->image);
-
-	/* A newer image may have changed the format of the cluster's data. */
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (is_committed(project, service->mounts[i].volume))
-			return;
-	pairs_add(&project->takeover.digests, service->name, original->digest);
-	if (hostname_is_valid(original->hostname) && hostname_is_needed(service))
-		pairs_add(&project->takeover.hostnames, slot, original->hostname);
-	if (!build && streq(wanted, running))
-		return;
-	terminal_line(stderr,
-		      "note: service %s keeps the image %s of its container; the next deploy %s %s",
-		      service->name, original->image, build ? "builds" : "changes to",
-		      build ? "it" : service->image);
-	free(service->image);
-	service->image = xstrdup(original->image);
-	if (build)
-		build->tag = NODE_RESET;
+	for (char **line = takeover->remarks; line && *line; line++)
+		terminal_line(stderr, "%s", *line);
+	strv_free(steal(takeover->remarks));
 }
 
 int takeover_prepare(struct project *project)
 {
-	struct takeover *found = project->takeover.found;
-	struct compose *c = &project->compose;
-	_cleanup_json_ json_t *stages = json_object();
-	int code = 0;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const int code = takeover_decide_data(project, &failure) < 0 ? session_report(&failure) : 0;
 
-	for (size_t i = 0; c->project && !code && i < project->manifest->n_services; i++)
-		code = check_anonymous(project, project->manifest->services[i].name);
 	if (project->manifest->n_volumes)
 		warn_of_machines(&project->takeover);
-	if (code || !found)
-		return code;
-	add_sources(project, found);
-	if (!found->sources.count && !takeover_running(found)) {
-		takeover_free(steal(project->takeover.found));
-		return 0;
-	}
-	warn_of_volumes(project, found);
-	for (size_t i = 0; i < found->n_containers; i++) {
-		struct original *original = &found->containers[i];
-		const char *name = compose_name(c, original->service);
-		struct service *service =
-			(struct service *)manifest_service(project->manifest, name);
+	print_remarks(&project->takeover);
+	return code;
+}
 
-		original->stage = stage_of(project->manifest, name, stages);
-		warn_of_mounts(project, original, service);
-		if (service && original == binds_find_original(c, name))
-			keep_image(project, service, original);
-	}
-	node_prune(c->builds);
+int takeover_add(struct project *project, const char *image_option, struct deploy_task *task)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (takeover_decide_options(project, image_option, &failure) < 0)
+		return session_report(&failure);
+	print_remarks(&project->takeover);
+	if (!project->takeover.found)
+		return 0;
+	task->takeover = project->takeover.found;
+	task->digests = &project->takeover.digests;
+	task->hostnames = project->takeover.hostnames;
 	return 0;
+}
+
+int takeover_check_search(const struct project *project, const struct plan *plan)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	return takeover_decide_plan(&project->takeover, plan, &failure) < 0
+		       ? session_report(&failure)
+		       : 0;
 }
 
 /* --- the question */
@@ -366,14 +137,18 @@ void takeover_print(const struct project *project, FILE *to)
 
 int takeover_confirm(const struct project *project)
 {
-	const struct pairs *sources = &project->takeover.found->sources;
+	const struct takeover *found = project->takeover.found;
+	const enum takeover_consent consent =
+		takeover_decide_consent(&project->takeover, isatty(STDIN_FILENO));
 	int code = 0;
 
-	for (size_t i = 0; i < sources->count; i++)
-		terminal_line(stderr, "  volume %s gets the data of %s", sources->items[i].key,
-			      sources->items[i].value);
-	if (!isatty(STDIN_FILENO))
-		return session_refuse(FAILURE_INVALID, "add --take-over; " NEXT_DECLINE,
+	if (consent == TAKEOVER_PROCEEDS)
+		return 0;
+	for (size_t i = 0; i < found->sources.count; i++)
+		terminal_line(stderr, "  volume %s gets the data of %s",
+			      found->sources.items[i].key, found->sources.items[i].value);
+	if (consent == TAKEOVER_LACKS_CONSENT)
+		return session_refuse(FAILURE_INVALID, "add --take-over; " NEXT_NO_TAKEOVER,
 				      "cannot deploy namespace %s: it is not chosen what becomes "
 				      "of the Compose project",
 				      project->manifest->ns);

@@ -156,8 +156,6 @@ static bool is_uncommitted(const struct compose *c, const char *volume)
 	return record && record->uncommitted;
 }
 
-/* A volume that the cluster has wins over what the path holds now, but one that a failed deploy has
- * left does not hide files that can be copied. */
 static const char *classify(const struct mounting *m, const char *path, const struct node *mount)
 {
 	static const struct files_survey nothing = { 0 };
@@ -169,32 +167,42 @@ static const char *classify(const struct mounting *m, const char *path, const st
 	const bool directory =
 		absent || (compose_stat(c, path, 0, &st) == 0 && S_ISDIR(st.st_mode));
 	const struct files_survey survey = absent ? nothing : files_survey(c, path);
-	const bool is_data =
-		survey.problem ||
-		(writable && (survey.binary || (!directory && looks_like_database(path))));
-	const bool kept = directory && binds_has_volume(c, compose_name(c, label)) &&
-			  (is_data || !survey.count || !is_uncommitted(c, compose_name(c, label)));
+	const struct bind_facts facts = {
+		.is_directory = directory,
+		.is_writable = writable,
+		.has_files = survey.count > 0,
+		.is_data =
+			survey.problem ||
+			(writable && (survey.binary || (!directory && looks_like_database(path)))),
+		.is_missing =
+			absent && ((looks_like_file(path) &&
+				    looks_like_file(compose_text(mount, "target"))) ||
+				   node_boolean(compose_at(mount, "bind/create_host_path")) == 0),
+		.is_build_context = is_source(c, path),
+		.has_volume = directory && binds_has_volume(c, compose_name(c, label)),
+		.is_uncommitted = directory && is_uncommitted(c, compose_name(c, label)),
+		.has_original = directory && binds_has_original(c, mount),
+	};
 
-	if (absent && !kept &&
-	    ((looks_like_file(path) && looks_like_file(compose_text(mount, "target"))) ||
-	     node_boolean(compose_at(mount, "bind/create_host_path")) == 0)) {
+	switch (sources_judge_bind(&facts)) {
+	case BIND_MISSING:
 		compose_error(c, mount,
 			      "cannot mount %s: it does not exist; create that file or directory",
 			      shown);
 		return AS_NOTHING;
-	}
-	if (directory && (writable || is_data || !survey.count) && !is_source(c, path) &&
-	    binds_original_source(c, mount->text, compose_text(mount, "target")))
-		return binds_declare(m, mount, label, compose_print(c, "./%s", shown));
-	if (!kept && is_data)
+	case BIND_REFUSED:
 		return refuse_content(c, mount, path, directory, &survey);
-	if (survey.count && !kept)
+	case BIND_FILES:
 		return AS_FILES;
-	if (!writable && !kept) {
+	case BIND_EMPTY:
 		compose_warn(c, mount, "%s has no files, so an empty directory is mounted", shown);
 		return AS_EMPTY;
+	case BIND_VOLUME:
+		explain_volume(c, mount, path, &survey);
+		break;
+	case BIND_TAKEN_OVER:
+		break;
 	}
-	explain_volume(c, mount, path, &survey);
 	return binds_declare(m, mount, label, compose_print(c, "./%s", shown));
 }
 
@@ -343,24 +351,12 @@ void binds_report(const struct mounting *m)
 	warn_of_folders(m);
 }
 
-const struct original *binds_find_original(const struct compose *c, const char *service)
+const struct takeover *binds_takeover(const struct compose *c)
 {
-	const struct takeover *project = c->get_takeover ? c->get_takeover(c->userdata) : NULL;
-	const struct original *found = NULL;
-
-	for (size_t i = 0; project && i < project->n_containers && !(found && found->running); i++)
-		if (streq(compose_name(c, project->containers[i].service), service))
-			found = &project->containers[i];
-	return found;
+	return c->get_takeover ? c->get_takeover(c->userdata) : NULL;
 }
 
-const char *binds_original_source(const struct compose *c, const char *service, const char *target)
+bool binds_has_original(const struct compose *c, const struct node *mount)
 {
-	const struct original *original = binds_find_original(c, compose_name(c, service));
-
-	for (size_t i = 0; original && target && i < original->mounts.count; i++)
-		if (streq(compose_path(c, "/", original->mounts.items[i].key),
-			  compose_path(c, "/", target)))
-			return original->mounts.items[i].value;
-	return NULL;
+	return sources_of_target(c, binds_takeover(c), mount->text, compose_text(mount, "target"));
 }

@@ -2,8 +2,8 @@
  * on trees of nodes, so that every message has the line that caused it:
  *
  *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   runtime, ports, files, binds, mounts, traefik, proxies, networks, order, globals,
- *               unset, sealing, translate
+ *   translate   runtime, ports, files, sources, binds, mounts, traefik, proxies, networks, order,
+ *               globals, unset, sealing, translate
  *
  * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H

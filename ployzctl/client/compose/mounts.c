@@ -85,7 +85,7 @@ static void check_external(const struct mounting *m, const struct node *mount,
 	else if (given)
 		node_set(m->names, given, node_string(volume, volume->key));
 	if (!external || node_boolean(external) == 0 || binds_has_volume(c, name) ||
-	    binds_original_source(c, mount->text, compose_text(mount, "target"))) {
+	    binds_has_original(c, mount)) {
 		if (given || !streq(name, volume->key))
 			compose_note(c, volume, "volume %s is called %s/%s", given ?: volume->key,
 				     c->ns, name);

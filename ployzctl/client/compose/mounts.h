@@ -15,6 +15,39 @@ struct mounting {
 	struct node *in_memory; /* the mounted volumes that are a tmpfs */
 };
 
+/* --- sources.c (pure decision) */
+
+/* Returns a container of a service of the manifest (borrowed), preferably one that runs; or NULL.
+ * `project` may be NULL. */
+const struct original *sources_find_original(const struct compose *c,
+					     const struct takeover *project, const char *service);
+/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
+const char *sources_of_target(const struct compose *c, const struct takeover *project,
+			      const char *service, const char *target);
+/* Whether the engine has chosen this name of a volume. */
+bool sources_is_anonymous(const char *source);
+
+/* What is known of a mounted path of the project. */
+struct bind_facts {
+	bool is_directory; /* or absent */
+	bool is_writable, has_files;
+	bool is_data;	 /* it cannot be copied into the manifest, or looks like a service's data */
+	bool is_missing; /* it is absent, and no directory may take its place */
+	bool is_build_context;
+	bool has_volume;     /* the cluster has the volume that the path would become */
+	bool is_uncommitted; /* a failed deploy has left that volume */
+	bool has_original;   /* as binds_has_original() */
+};
+enum bind_kind {
+	BIND_MISSING,
+	BIND_REFUSED,	 /* a new volume would lack its data */
+	BIND_FILES,	 /* they are copied into the manifest */
+	BIND_EMPTY,	 /* an empty directory that is read-only */
+	BIND_VOLUME,	 /* an empty one, or that of the cluster */
+	BIND_TAKEN_OVER, /* a volume that gets the data of the original */
+};
+enum bind_kind sources_judge_bind(const struct bind_facts *bind);
+
 /* --- binds.c */
 
 /* Whether the cluster has the volume. */
@@ -35,11 +68,10 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 		const char *path);
 /* Prints the warnings that concern several mounts. */
 void binds_report(const struct mounting *m);
-/* Returns a container of a service of the manifest (borrowed), preferably one that runs; or NULL.
- */
-const struct original *binds_find_original(const struct compose *c, const char *service);
-/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
-const char *binds_original_source(const struct compose *c, const char *service, const char *target);
+/* Returns the project that the deploy takes over (borrowed), or NULL. */
+const struct takeover *binds_takeover(const struct compose *c);
+/* Whether a container of that project has data at the target of the mount. */
+bool binds_has_original(const struct compose *c, const struct node *mount);
 
 /* --- originals.c */
 

@@ -2,8 +2,6 @@
  */
 #include "ployzctl/client/compose/mounts.h"
 
-#define ANONYMOUS_DIGITS 64
-
 static bool has_target(const struct compose_service *s, const char *target)
 {
 	const struct node *both[] = { node_get(s->to, "mounts"),
@@ -53,11 +51,11 @@ static const struct service *committed_with_anonymous(const struct compose_servi
 void originals_keep_anonymous(const struct mounting *m, const struct compose_service *s)
 {
 	struct compose *c = s->compose;
-	const struct original *original = binds_find_original(c, s->to->key);
+	const struct original *original = sources_find_original(c, binds_takeover(c), s->to->key);
 	const struct service *committed = committed_with_anonymous(s);
 
 	for (size_t i = 0; original && i < original->mounts.count; i++)
-		if (strspn(original->mounts.items[i].value, "0123456789abcdef") == ANONYMOUS_DIGITS)
+		if (sources_is_anonymous(original->mounts.items[i].value))
 			keep(m, s, compose_path(c, "/", original->mounts.items[i].key));
 	for (size_t i = 0; committed && i < committed->n_mounts; i++) {
 		const char *target = compose_path(c, "/", committed->mounts[i].target);
