@@ -2,15 +2,14 @@
 package Candidates;
 use strict;
 use warnings;
-use File::Basename 'basename';
 use Files;
-use List::Util 'any';
+use List::Util qw(any uniq);
 use Sample;
 use Selections;
 
 our @ROUNDS = (
 	'the C tests that name the file or its functions',
-	'the other quick C tests',
+	'the quick C tests that name a direct or indirect user of the file',
 	'the slow C tests, and the scripts that are named like the file or its folder',
 	'the other tests of the programs that contain the file',
 	'the rest of the gate',
@@ -18,24 +17,56 @@ our @ROUNDS = (
 my ($NAMING, $QUICK, $RELATED, $OF_PROGRAMS, $REST) = 0 .. $#ROUNDS;
 my $QUICK_S = 5;
 
+my (%exports, %users, %identifiers);
+
 sub object_of { return 'build/' . $_[0] =~ s/\.c$/.o/r }
 
-# Returns { name => nm's letter } for what an object or a program exports.
-sub symbols {
-	return { map { (split)[ 0, 1 ] } output_of qw(nm --portability --extern-only --defined-only), @_ };
+sub top_of { return $_[0] =~ s{/.*}{}r }
+
+# Reads what the C files export, as { name => nm's letter }, and which files use each name.
+sub read_symbols {
+	my ($tree, @files) = @_;
+
+	@files = grep { !$exports{$_} } @files or return;
+	$exports{$_} = {} for @files;
+	$tree->must_make(map { object_of $_ } @files);
+	for (output_of qw(env -C), $tree->{path}, qw(nm --portability --extern-only --print-file-name), map { object_of $_ } @files) {
+		my ($stem, $name, $letter) = m{^build/(\S+)\.o: (\S+) (\S)} or next;
+		if ($letter eq 'U') {
+			push @{ $users{$name} }, "$stem.c";
+		} else {
+			# A C test calls the program's main() by this name.
+			$exports{"$stem.c"}{ $name eq 'main' ? 'program_main' : $name } = $letter;
+		}
+	}
 }
 
-# Returns the folders of the tests for the programs that contain a C file.
-sub folders {
-	my ($tree, $file, $symbols) = @_;
-	my ($top) = $file =~ m{^([^/]+)};
+# Returns { top folder => { name => 1 } } with the exports of a C file, and of all files that use it directly or indirectly.
+sub entrances {
+	my ($tree, $file) = @_;
+	my $top = top_of $file;
+	my (%entrances, %seen);
 
-	return $top if $top ne 'lib';
-	$tree->{programs} //= do {
-		$tree->must_make('all');
-		+{ map { basename($_) => symbols $_ } grep { -B } glob "$tree->{path}/build/bin/*" };
-	};
-	return 'libployz', grep { my $program = $tree->{programs}{$_}; any { $program->{$_} } keys %$symbols } keys %{ $tree->{programs} };
+	read_symbols $tree, grep { /\.c$/ && Sample::is_product($_) && ($top eq 'lib' || top_of($_) eq $top) } keys %{ $tree->{sources} };
+	for (my @queue = $file; my $next = shift @queue;) {
+		my $from = top_of $next;
+		for my $name (keys %{ $exports{$next} }) {
+			$entrances{$from}{$name} = 1;
+			push @queue, grep { ($from eq 'lib' || top_of($_) eq $from) && !$seen{$_}++ } @{ $users{$name} };
+		}
+	}
+	return \%entrances;
+}
+
+# Returns the words of a C test and of the test headers that it includes.
+sub identifiers {
+	my ($tree, $file) = @_;
+	my $text = $tree->{sources}{$file} // '';
+
+	return @{ $identifiers{$file} } if $identifiers{$file};
+	$identifiers{$file} = [];
+	my @headers = $text =~ m{^#include "(tests/[^"]+)"}mg;
+	return @{ $identifiers{$file} = [ uniq $text =~ /\w+/g, map { identifiers($tree, $_) } @headers ] };
 }
 
 sub words {
@@ -43,25 +74,29 @@ sub words {
 	return map { s/s$//r } $path =~ s/\.\w+$//r =~ /\w+/g;
 }
 
+# Returns undef for a C test that cannot contain the file.
 sub round_of {
-	my ($test, $text, $unit) = @_;
+	my ($tree, $test, $unit) = @_;
 	my ($folder, $name) = $test->{file} =~ m{^tests/(?:unit|program)/([^/]+)/(.*)} or return $REST;
-	my $is_linked = any { $_ eq $folder } @{ $unit->{folders} };
-	my $is_own = $folder eq $unit->{folders}[0];
+	my ($top, $entrances) = (top_of($unit->{file}), $unit->{entrances});
+	my $program = $folder eq 'libployz' ? 'lib' : $folder;
 	my %is_word = map { $_ => 1 } words $unit->{file} =~ s{^[^/]+/}{}r;
-	my $is_named_alike = $is_linked && any { $is_word{$_} } words $name;
+	my $is_named_alike = $entrances->{$program} && any { $is_word{$_} } words $name;
 
 	if ($name =~ /\.t$/) {
 		return $RELATED if $is_named_alike;
-		return $is_linked ? $OF_PROGRAMS : $REST;
+		return $entrances->{$program} ? $OF_PROGRAMS : $REST;
 	}
-	my $uses_symbol = ($is_own || $unit->{file} =~ m{^lib/}) && any { $unit->{symbols}{$_} } $text =~ /\w+/g;
-	return unless $is_linked || $uses_symbol;
-	return $is_own || $uses_symbol ? $RELATED : $OF_PROGRAMS if $test->{seconds} > $QUICK_S;
-	return $uses_symbol || $is_named_alike ? $NAMING : $QUICK;
+	return undef if $top ne 'lib' && $top ne $program;
+	my @identifiers = identifiers $tree, $test->{file};
+	my $uses_file = any { $unit->{symbols}{$_} } @identifiers;
+	return $REST unless $uses_file || $entrances->{$program};
+	return $uses_file || $top eq $program ? $RELATED : $OF_PROGRAMS if $test->{seconds} > $QUICK_S;
+	return $NAMING if $uses_file || $is_named_alike;
+	return (any { $entrances->{$program}{$_} || $entrances->{lib}{$_} } @identifiers) ? $QUICK : $OF_PROGRAMS;
 }
 
-# Returns { file, symbols, folders, rounds => [[test…]…] } for a C file. $extent is `c`, `usual` or `all`.
+# Returns { file, symbols, entrances, rounds => [[test…]…] } for a C file. $extent is `c`, `usual` or `all`.
 #
 # The tests of tests/tree never count, because they read the sources. A pure file usually gets no round after $RELATED,
 # because it must have a table test.
@@ -70,13 +105,11 @@ sub of {
 	my $unit = { file => $file, rounds => [ map { [] } @ROUNDS ] };
 	my $last = Sample::mark_of($file) ? $RELATED : $OF_PROGRAMS;
 
-	$tree->must_make(object_of $file);
-	$unit->{symbols} = symbols "$tree->{path}/" . object_of $file;
-	delete $unit->{symbols}{main};
-	$unit->{folders} = [ folders $tree, $file, $unit->{symbols} ];
+	$unit->{entrances} = entrances $tree, $file;
+	$unit->{symbols} = $exports{$file};
 	$tree->{gate} //= [ grep { $_->{file} !~ m{^tests/tree/} && $tree->{sources}{ $_->{file} } } Selections::jobs 'gate' ];
 	for my $test (@{ $tree->{gate} }) {
-		my $round = round_of($test, $tree->{sources}{ $test->{file} }, $unit) // next;
+		my $round = round_of($tree, $test, $unit) // next;
 		next if $extent eq 'c' && $test->{file} !~ /\.c$/ || $extent ne 'all' && $round > $last;
 		push @{ $unit->{rounds}[$round] }, $test;
 	}
