@@ -1,0 +1,562 @@
+/* Tests which values the containers of a branch and of its source get from `branch`, `deploy`,
+ * `rollback` and `promote`. Each value of the source that must not reach a branch has `canary` in
+ * it. */
+#include "tests/lib/fake-cluster.h"
+
+/* --- checks */
+
+static bool should(const char *line)
+{
+	if (is_int(run_line(line), EXIT_DONE, line))
+		return true;
+	tap_show("output", cluster.output);
+	return false;
+}
+
+static void check_part(const char *text, const char *part, bool wanted, const char *what)
+{
+	if (!ok((strstr(text, part) != NULL) == wanted, "  %s %s `%.*s`", what,
+		wanted ? "has" : "lacks", (int)strcspn(part, "\n"), part))
+		tap_show("text", text);
+}
+
+static void prints(const char *part)
+{
+	check_part(cluster.output, part, true, "the output");
+}
+
+static void omits(const char *part)
+{
+	check_part(cluster.output, part, false, "the output");
+}
+
+static void changes_nothing(const char *line, int code)
+{
+	const size_t before = cluster.n_logged;
+
+	if (!is_int(run_line(line), code, line))
+		tap_show("output", cluster.output);
+	is_int((long long)(cluster.n_logged - before), 0, "  nothing is stored");
+}
+
+static void refuses(const char *line, int code, const char *reason)
+{
+	changes_nothing(line, code);
+	prints(reason);
+}
+
+/* Returns what a container gets, or NULL if its start would fail. The caller frees it. */
+static char *value_of(const char *ns, const struct setting *setting)
+{
+	_cleanup_(secret_freep) struct secret *secret =
+		setting->secret ? stored_secret(ns, setting->secret) : NULL;
+	_cleanup_free_ char *text =
+		secret ? unseal(&(struct secret_about){ ns, secret->name, setting->version },
+				secret_version(secret, setting->version))
+		       : xstrdup(setting->text);
+	_cleanup_json_ json_t *fields = text && setting->field ? json_loads(text, 0, NULL) : NULL;
+
+	return setting->field ? xstrdup(json_string_value(json_object_get(fields, setting->field)))
+			      : steal(text);
+}
+
+static void add_values(const char *ns, const struct service *service,
+		       const struct settings *settings, char ***lines)
+{
+	for (size_t i = 0; i < settings->count; i++) {
+		_cleanup_free_ char *value = value_of(ns, &settings->items[i]);
+
+		if (!strv_contains(service->expand, settings->items[i].key))
+			strv_push(lines, xasprintf("%s %s=%s", service->name,
+						   settings->items[i].key, value ?: "MISSING"));
+	}
+}
+
+static void add_command(const char *ns, const struct service *service, char ***lines)
+{
+	for (char **word = service->command; word && *word; word++) {
+		_cleanup_free_ char *key =
+			str_starts(*word, "$(") ? xstrndup(*word + 2, strlen(*word) - 3) : NULL;
+		_cleanup_free_ char *value =
+			strv_contains(service->expand, key ?: "")
+				? value_of(ns, settings_get(&service->env, key))
+				: xstrdup(*word);
+
+		strv_push(lines, xasprintf("%s runs %s", service->name, value ?: "MISSING"));
+	}
+}
+
+/* Returns the sorted variables, files and words of the committed revision. The caller frees it. */
+static char *values_of(const char *ns)
+{
+	_cleanup_(release_freep) struct release *release = stored_release(ns);
+	_cleanup_(strv_freep) char **lines = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	for (size_t i = 0; release && i < release->manifest->n_services; i++) {
+		const struct service *service = &release->manifest->services[i];
+
+		add_values(ns, service, &service->env, &lines);
+		add_values(ns, service, &service->files, &lines);
+		add_command(ns, service, &lines);
+	}
+	strv_sort(lines);
+	text = strv_join(lines, "\n");
+	return xasprintf("%s\n", text);
+}
+
+static void runs_with(const char *ns, const char *expected)
+{
+	_cleanup_free_ char *values = values_of(ns), *name = xasprintf("  the values of %s", ns);
+
+	is(values, expected, name);
+}
+
+static void gets(const char *ns, const char *part)
+{
+	_cleanup_free_ char *values = values_of(ns);
+
+	check_part(values, part, true, ns);
+}
+
+static void add_versions(const struct secret *secret, struct strbuf *text)
+{
+	for (size_t i = 0; i < secret->n_versions; i++) {
+		const struct secret_about about = { secret->ns, secret->name,
+						    secret->versions[i].version };
+		_cleanup_free_ char *value = unseal(&about, &secret->versions[i]);
+
+		strbuf_printf(text, "%s: %s\n", secret->name, value);
+	}
+}
+
+/* Checks the committed manifest and all versions of all secrets of the namespace. */
+static void stores(const char *ns, const char *part, bool wanted)
+{
+	_cleanup_(release_freep) struct release *release = stored_release(ns);
+	_cleanup_free_ char *manifest = release ? codec_print(&release_schema, release) : NULL;
+	_cleanup_(secrets_clear) struct secrets all = { 0 };
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	secrets_read(NULL, ns, NULL, &all, NULL);
+	strbuf_printf(&text, "%s\n", manifest ?: "");
+	for (size_t i = 0; i < all.count; i++)
+		add_versions(all.items[i], &text);
+	check_part(text.text, part, wanted, "the store");
+}
+
+static void is_branch_with(const char *ns, const char *expected)
+{
+	runs_with(ns, expected);
+	stores(ns, "canary", false);
+}
+
+/* --- steps */
+
+static void set_secret(const char *name, const char *value)
+{
+	_cleanup_free_ char *line = xasprintf("secret set %s -f value", name);
+
+	write_file("value", value);
+	should(line);
+}
+
+/* Does what `ns rm` does, which also removes the secrets if it has `--volumes`. */
+static void remove_namespace(const char *ns, bool with_secrets)
+{
+	_cleanup_(head_freep) struct head *before = stored_head(ns);
+
+	store_head(&(struct head){ .ns = before->ns,
+				   .revision = before->revision + 1,
+				   .deploy = "removal",
+				   .verb = "remove",
+				   .lineage = before->lineage });
+	if (with_secrets)
+		secret_copies_remove(&(struct ployzctl){ .machine = "m1" }, ns);
+}
+
+#define SHOP                                                            \
+	"name: shop\n"                                                  \
+	"services:\n"                                                   \
+	"  web:\n"                                                      \
+	"    image: site:${TAG:-1}\n"                                   \
+	"    command: [\"--key=${KEY}\", \"${CACHE:-canary.cache}\"]\n" \
+	"    environment:\n"                                            \
+	"      - KEY\n"                                                 \
+	"      - URL=pg://${KEY}@${HOST}/${NAME}\n"                     \
+	"      - SANDBOX\n"                                             \
+	"      - MAIL=${MAIL_HOST:-canary.mail}\n"                      \
+	"      - MODE=${NAME:+named}\n"                                 \
+	"    configs: [{source: app, target: /app.conf}]\n"             \
+	"    secrets: [file, variable]\n"                               \
+	"  worker:\n"                                                   \
+	"    image: worker:1\n"                                         \
+	"    environment: {LEVEL: '${LEVEL}'}\n"                        \
+	"configs: {app: {content: 'config ${KEY}'}}\n"                  \
+	"secrets: {file: {file: key.txt}, variable: {environment: KEY}}\n"
+#define DOTENV(level) "KEY=canary-key\nHOST=canary.db\nNAME=shop\nLEVEL=" level "\n"
+#define PRODUCTION(level)                          \
+	"web /app.conf=config canary-key\n"        \
+	"web /run/secrets/file=canary-file\n"      \
+	"web /run/secrets/variable=canary-key\n"   \
+	"web KEY=canary-key\n"                     \
+	"web MAIL=canary.mail\n"                   \
+	"web MODE=named\n"                         \
+	"web URL=pg://canary-key@canary.db/shop\n" \
+	"web runs --key=canary-key\n"              \
+	"web runs canary.cache\n"                  \
+	"worker LEVEL=" level "\n"
+#define OWN(key, level)                       \
+	"web /app.conf=config " key "\n"      \
+	"web /run/secrets/file=own-file\n"    \
+	"web /run/secrets/variable=" key "\n" \
+	"web CACHE=test.cache\n"              \
+	"web HOST=test.db\n"                  \
+	"web KEY=" key "\n"                   \
+	"web MAIL=\n"                         \
+	"web MODE=named\n"                    \
+	"web SANDBOX=1\n"                     \
+	"web URL=pg://" key "@test.db/shop\n" \
+	"web runs --key=" key "\n"            \
+	"web runs test.cache\n"               \
+	"worker HOST=test.db\n"               \
+	"worker LEVEL=" level "\n"
+#define BRANCH "branch shop pr --env HOST=test.db --env web/CACHE=test.cache --env-file own.env"
+
+static void begin_shop(void)
+{
+	cluster_begin();
+	write_file("compose.yaml", SHOP);
+	write_file(".env", DOTENV("info"));
+	write_file("key.txt", "canary-file");
+	write_file("own.env", "KEY=own\nKYE=typo\nSANDBOX=1\nMAIL_HOST=\n");
+	should("deploy");
+}
+
+static void begin_branch(void)
+{
+	begin_shop();
+	set_secret("pr/compose-secret-file", "own-file");
+	should(BRANCH);
+}
+
+/* --- a branch keeps its values */
+
+static void later_deploys(void)
+{
+	begin_branch();
+	prints("shared with shop: LEVEL, MODE, NAME\n");
+	prints("nothing in the project uses variable KYE");
+	is_branch_with("pr", OWN("own", "info"));
+	check_part(cluster.last_request, "=own", false, "the manifest");
+	runs_with("shop", PRODUCTION("info"));
+
+	write_file(".env", DOTENV("debug"));
+	setenv("KEY", "canary-of-the-shell", true);
+	should("deploy --namespace pr");
+	unsetenv("KEY");
+	prints("shared with shop: MODE, NAME\n");
+	is_branch_with("pr", OWN("own", "debug"));
+	should("deploy --namespace pr");
+	omits("stored");
+	is_branch_with("pr", OWN("own", "debug"));
+
+	/* A fresh checkout lacks the values that the branch replaces. */
+	write_file(".env", "NAME=shop\nLEVEL=warn\n");
+	unlink("key.txt");
+	should("deploy --namespace pr");
+	is_branch_with("pr", OWN("own", "warn"));
+	runs_with("shop", PRODUCTION("info"));
+	stores("shop", "own", false);
+	cluster_end();
+}
+
+static void rollbacks(void)
+{
+	begin_branch();
+	write_file(".env", DOTENV("debug"));
+	should("deploy --namespace pr");
+	should("rollback pr --to 1");
+	omits("recorded as a deploy");
+	is_branch_with("pr", OWN("own", "info"));
+
+	set_secret("pr/ployz-branch-env", "KEY=second\n");
+	should("deploy --namespace pr");
+	is_branch_with("pr", OWN("second", "debug"));
+	should("rollback pr --to 1");
+	prints("recorded as a deploy");
+	is_branch_with("pr", OWN("second", "info"));
+
+	set_secret("pr/ployz-branch-env", "KEY=third\n");
+	changes_nothing("rollback pr --to 2 --dry-run", EXIT_DONE);
+	refuses("rollback pr --to 2 --with-data --yes", EXIT_FAILED,
+		"lacks the branch's newer values");
+	should("rollback pr --to 2");
+	is_branch_with("pr", OWN("third", "debug"));
+	should("branch pr child --env NAME=other");
+	gets("child", "web URL=pg://third@test.db/other\n");
+	cluster_end();
+}
+
+static void values_after_the_branch(void)
+{
+	begin_shop();
+	should("branch shop pr");
+	prints("shared with shop: HOST, KEY, LEVEL, MAIL, MAIL_HOST, MODE, NAME, URL, secret ");
+	runs_with("pr", PRODUCTION("info"));
+	set_secret("pr/ployz-branch-env", "KEY=own\n");
+	set_secret("pr/compose-secret-file", "own-file");
+	should("deploy --namespace pr");
+	should("rollback pr --to 1");
+	gets("pr", "web /run/secrets/file=own-file\nweb /run/secrets/variable=own\nweb KEY=own\n");
+	set_secret("pr/compose-env-web", "{\"URL\":\"whole\"}");
+	should("deploy --namespace pr");
+	gets("pr", "web URL=whole\n");
+
+	set_secret("pr/ployz-branch-env", "TAG=2\n");
+	refuses("rollback pr --to 1", EXIT_USAGE, "variable TAG: the project also uses it");
+	set_secret("pr/compose-env-web", "no variables");
+	refuses("deploy --namespace pr", EXIT_USAGE, "neither an env file nor a JSON object");
+	cluster_end();
+}
+
+static void branch_of_branch(void)
+{
+	begin_branch();
+	should("branch pr child");
+	is_branch_with("child", OWN("own", "info"));
+	should("deploy --namespace child");
+	is_branch_with("child", OWN("own", "info"));
+	write_file("first.env", "KEY=first\n");
+	write_file("last.env", "KEY=last\n");
+	should("branch pr other --env-file first.env --env-file last.env");
+	is_branch_with("other", OWN("last", "info"));
+	is_branch_with("pr", OWN("own", "info"));
+	cluster_end();
+}
+
+static void read_only_key(void)
+{
+	begin_branch();
+	cluster.is_read_only = true;
+	changes_nothing("deploy --namespace pr --dry-run", EXIT_DONE);
+	prints("the plan assumes that the values of branch pr are unchanged");
+	omits("env.");
+	refuses("deploy --namespace pr", EXIT_FAILED, "this key may only read");
+	cluster_end();
+}
+
+/* --- a value that would not take effect everywhere */
+
+static void refusals(void)
+{
+	begin_shop();
+	refuses("branch shop pr --env TAG=2", EXIT_USAGE, "also uses it in `web image`");
+	refuses("branch shop pr --env NAME=", EXIT_USAGE, "also uses it in `web env MODE`");
+	refuses("branch shop pr --env wbe/KEY=x", EXIT_USAGE, "the source has no service 'wbe'");
+	refuses("branch shop pr --env-file own.env --env KEY=x", EXIT_USAGE, "--env sets it too");
+	refuses("branch shop pr --env-file /dev/null", EXIT_USAGE, "it has no variable");
+	refuses("branch shop pr --env-file missing", EXIT_USAGE, "cannot read env file");
+	write_file("bad.env", "KEY=own\nURL=${OTHER}\n");
+	refuses("branch shop pr --env-file bad.env", EXIT_USAGE, "the line needs a variable");
+	write_file("tag.env", "TAG=2\n");
+	refuses("branch shop pr --env-file tag.env", EXIT_USAGE, "also uses it in `web image`");
+	refuses("branch shop shop", EXIT_FAILED, "that namespace exists");
+	changes_nothing(BRANCH " --dry-run", EXIT_DONE);
+	remove_secret(&(struct secret_ref){ .ns = "shop", .name = SECRET_USES }, NULL);
+	refuses("branch shop pr --env KEY=x", EXIT_USAGE, "it may be a part of other values");
+	cluster_end();
+}
+
+/* The record of the second deploy has other positions, and the first revision runs. */
+static void record_of_another_revision(void)
+{
+	begin_shop();
+	write_file(".env", "KEY=canary-much-longer-key\nHOST=canary.db\nNAME=shop\nLEVEL=info\n");
+	should("deploy");
+	should("rollback shop");
+	runs_with("shop", PRODUCTION("info"));
+	set_secret("pr/compose-secret-file", "own-file");
+	should(BRANCH);
+	is_branch_with("pr", OWN("own", "info"));
+	cluster_end();
+}
+
+static void mounted_env_file(void)
+{
+	cluster_begin();
+	write_file("compose.yaml", "name: site\nservices:\n  web:\n    image: site:1\n"
+				   "    environment: {KEY: '${KEY}', COPY: canary-key}\n"
+				   "    volumes: ['./.env:/app/.env:ro']\n");
+	write_file(".env", "KEY=canary-key\n");
+	should("deploy");
+	refuses("branch site pr --env KEY=own", EXIT_USAGE, "also gets it in the file /app/.env");
+	set_secret("pr/compose-file-env", "KEY=own");
+	should("branch site pr --env KEY=own");
+	prints("is also written in `web env COPY`, where it stays");
+	runs_with("pr", "web /app/.env=KEY=own\nweb COPY=canary-key\nweb KEY=own\n");
+	cluster_end();
+}
+
+/* --- a branch that is removed */
+
+static void made_again(void)
+{
+	begin_branch();
+	remove_namespace("pr", false);
+	refuses("deploy --namespace pr", EXIT_FAILED, "it is a removed branch");
+	secret_copies_remove(&(struct ployzctl){ .machine = "m1" }, "pr");
+	refuses("branch shop pr --copy-secrets", EXIT_FAILED, "had an env file");
+	refuses("branch shop pr --env-file own.env", EXIT_FAILED, "file had its own value");
+	changes_nothing("deploy --namespace pr --dry-run", EXIT_DONE);
+	prints("does not get the env file of the removed branch");
+
+	set_secret("pr/compose-secret-file", "own-file");
+	should("branch shop pr --env-file own.env");
+	prints("variable HOST is kept from the removed branch pr");
+	is_branch_with("pr", OWN("own", "info"));
+	remove_namespace("pr", true);
+	should("branch shop pr --reset-env --copy-secrets");
+	runs_with("pr", PRODUCTION("info"));
+	cluster_end();
+}
+
+/* A value that a deploy has stored is the branch's own only if the source had another one. */
+static void deployed_values(void)
+{
+	begin_shop();
+	should("branch shop pr");
+	write_file(".env", DOTENV("debug"));
+	should("deploy");
+	prints("env.LEVEL");
+	should("deploy --namespace pr");
+	remove_namespace("pr", true);
+	should("branch shop pr");
+	runs_with("pr", PRODUCTION("debug"));
+	write_file(".env", DOTENV("own"));
+	should("deploy --namespace pr");
+	remove_namespace("pr", true);
+	refuses("branch shop pr", EXIT_FAILED, "pr/compose-env-worker had its own value");
+	cluster_end();
+}
+
+static void failed_branch(void)
+{
+	begin_shop();
+	set_secret("pr/compose-secret-file", "own-file");
+	cluster.deploy_exit = EXIT_FAILED;
+	is_int(run_line(BRANCH), EXIT_FAILED, "a branch fails");
+	stores("pr", "ployz-branch-", false);
+	stores("pr", "compose-env-", false);
+	stores("pr", "compose-secret-file: own-file", true);
+	runs_with("shop", PRODUCTION("info"));
+	cluster.deploy_exit = EXIT_UNKNOWN;
+	is_int(run_line(BRANCH), EXIT_UNKNOWN, "a branch that may still commit");
+	stores("pr", "ployz-branch-env: ", true);
+	cluster_end();
+}
+
+/* --- manifests */
+
+#define MANIFEST(image, more)                                                               \
+	"namespace: shop\nvolumes: {data: {}}\nservices:\n  web: {image: 'web:" image "', " \
+	"env: {KEY: {secret: key}" more "}, mounts: [{volume: data, target: /d}]}\n"
+
+static void begin_manifest(void)
+{
+	cluster_begin();
+	set_secret("shop/key", "canary");
+	write_file("shop.yaml", MANIFEST("1", "") "  old: {image: 'old:1'}\n");
+	should("deploy -f shop.yaml");
+}
+
+static void secrets_of_manifest(void)
+{
+	begin_manifest();
+	refuses("branch shop pr", EXIT_USAGE, "--yes");
+	should("branch shop pr --yes");
+	runs_with("pr", "web KEY=canary\n");
+	set_secret("pr/key", "own");
+	should("deploy -f shop.yaml --namespace pr");
+	should("rollback pr --to 1");
+	runs_with("pr", "web KEY=own\n");
+
+	set_secret("shop/key", "canary-2");
+	should("deploy -f shop.yaml");
+	should("rollback shop");
+	runs_with("shop", "web KEY=canary\n");
+	cluster_end();
+}
+
+static void promotion(void)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
+	_cleanup_(strbuf_clear) struct strbuf images = STRBUF_INIT;
+
+	begin_manifest();
+	set_secret("pr/key", "own");
+	should("branch shop pr --volumes fresh --env DEBUG=1");
+	write_file("next.yaml", MANIFEST("2", ", NEW: x") "  new: {image: 'new:1'}\n");
+	should("deploy -f next.yaml --namespace pr");
+	runs_with("pr", "new DEBUG=1\nweb DEBUG=1\nweb KEY=own\nweb NEW=x\n");
+	should("branch pr child --volumes fresh");
+	refuses("promote shop pr", EXIT_FAILED, "shop is not a branch of pr");
+	refuses("promote child shop", EXIT_FAILED, "child is not a branch of shop");
+	changes_nothing("promote pr shop --dry-run", EXIT_DONE);
+
+	should("promote pr shop");
+	prints("service old keeps its image");
+	prints("service new is not promoted");
+	runs_with("shop", "web KEY=canary\n");
+	check_part(cluster.last_request, "\"web\":\"id-of-web:2\"", true, "the request");
+	check_part(cluster.last_request, "\"old\":\"id-of-old:1\"", true, "the request");
+	release = stored_release("shop");
+	for (size_t i = 0; i < release->manifest->n_services; i++)
+		strbuf_printf(&images, "%s ", release->manifest->services[i].image);
+	is(images.text, "web:2 old:1 ", "  the source has its services, with the branch's images");
+	head = stored_head("shop");
+	ok(!head->lineage && !release->manifest->branch_env.count, "  and has not become a branch");
+	cluster_end();
+}
+
+/* --- consent to the values that a deploy stores */
+
+static void approved_values(void)
+{
+	_cleanup_free_ char *line = NULL;
+	_cleanup_json_ json_t *plan = NULL;
+
+	begin_shop();
+	write_file(".env", "KEY=canary-key\nHOST=other.db\nNAME=shop\nLEVEL=info\n");
+	changes_nothing("deploy --dry-run", EXIT_DONE);
+	prints("env.URL");
+	omits("env.KEY");
+	changes_nothing("--json plan", EXIT_NO);
+	plan = json_loads(strstr(cluster.output, "{\"") ?: "", 0, NULL);
+	line = xasprintf("deploy --approved %s",
+			 json_string_value(json_object_get(plan, "digest")));
+	write_file(".env", "KEY=canary-key\nHOST=third.db\nNAME=shop\nLEVEL=info\n");
+	is_int(run_line(line), EXIT_STALE, "an approved plan does not store other values");
+	stores("shop", "third.db", false);
+	cluster_end();
+}
+
+int main(void)
+{
+	later_deploys();
+	rollbacks();
+	values_after_the_branch();
+	branch_of_branch();
+	read_only_key();
+	refusals();
+	record_of_another_revision();
+	mounted_env_file();
+	made_again();
+	deployed_values();
+	failed_branch();
+	secrets_of_manifest();
+	promotion();
+	approved_values();
+	return tap_done();
+}
