@@ -1,4 +1,4 @@
-/* Combines, applies and checks the variables of a branch (pure). */
+/* Combines, applies and checks the variables of a branch (pure decision). */
 #include "lib/model/namespace/branch-env.h"
 
 #include "lib/base/str.h"

@@ -2,6 +2,7 @@
 #include "ployzctl/client/deploy/rollback-values.h"
 
 #include "lib/model/namespace/branch-env.h"
+#include "ployzctl/client/deploy/rollback-rules.h"
 
 void rollback_values_clear(struct rollback_values *r)
 {
@@ -21,48 +22,16 @@ static bool has_variables(const struct manifest *manifest)
 	return false;
 }
 
-static bool is_before(const struct secret_version *version, const char *time)
+static int check_older(const struct values *values)
 {
-	return strcmp(version->since ?: "", time) < 0;
-}
+	const char *variable = rollback_unsafe_variable(values);
 
-/* A version from before the branch was created is a copy of the source's. */
-static void replace_copies(struct rollback_values *r)
-{
-	const struct manifest *manifest = r->values.manifest;
-
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL;
-		     (at = service_secret(&manifest->services[i], at));) {
-			const struct secret *secret =
-				secret_is_generated(at->secret)
-					? NULL
-					: reader_secret(&r->reader, at->secret);
-			const struct secret_version *pinned =
-				secret ? secret_version(secret, at->version) : NULL;
-
-			if (pinned && is_before(pinned, r->own.branched_at) &&
-			    !is_before(secret_version(secret, 0), r->own.branched_at))
-				at->version = secret_version(secret, 0)->version;
-		}
-}
-
-/* An older version has put a variable of `--env` only where it stands alone. */
-static int check_older(const struct rollback_values *r, const struct manifest *current)
-{
-	const struct manifest *manifest = r->values.manifest;
-
-	if (r->values.uses || !current || !branch_env_loses_secrets(current, manifest))
+	if (!variable)
 		return 0;
-	for (size_t i = 0; i < manifest->branch_env.count; i++)
-		if (strv_contains(manifest->variables,
-				  branch_env_name(manifest->branch_env.items[i].key)))
-			return session_refuse(FAILURE_REFUSED,
-					      "deploy the files of that revision instead",
-					      "cannot roll back branch %s: that revision may have "
-					      "the source's value of %s within other values",
-					      manifest->ns, manifest->branch_env.items[i].key);
-	return 0;
+	return session_refuse(FAILURE_REFUSED, "deploy the files of that revision instead",
+			      "cannot roll back branch %s: that revision may have the source's "
+			      "value of %s within other values",
+			      values->manifest->ns, variable);
 }
 
 /* The revision's own versions count as the running ones, so that equal values change nothing. */
@@ -75,7 +44,7 @@ static int apply_own(struct rollback_values *r)
 	int code = own_read(&r->own) ?: own_check_stored(&r->own, &r->values);
 
 	r->values.committed = stored;
-	replace_copies(r);
+	rollback_replace_copies(r->values.manifest, &r->reader.stored, r->own.branched_at);
 	branch_env_inherit(&r->own.readable, &stored->branch_env);
 	if (!code)
 		code = own_apply(&r->own, &r->values);
@@ -86,7 +55,7 @@ static int apply_own(struct rollback_values *r)
 		r->values.sets[i].keep = secret_pinned(current, r->values.sets[i].name);
 	after = manifest_hash(r->values.manifest);
 	r->is_changed = !streq(before, after);
-	return code ?: check_older(r, current);
+	return code ?: check_older(&r->values);
 }
 
 int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,

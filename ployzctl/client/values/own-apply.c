@@ -4,8 +4,6 @@
  * writes to a secret that the operator has stored, and placerd can refuse an older ployzctl. */
 #include "ployzctl/client/values/values.h"
 
-#include "lib/model/namespace/branch-env.h"
-
 #define HASH_DIGITS 8
 
 struct substitution {
@@ -46,36 +44,6 @@ static void refer(struct setting *setting, const char *secret, const char *field
 
 /* --- the new texts */
 
-/* Returns the text with the own variables in it, or NULL if it has none. */
-static char *interpolate(const struct substitution *a, const struct place *place)
-{
-	_cleanup_(secret_text_freep) char *text =
-		place->uses ? xstrdup(place_text(a->values, place)) : NULL;
-	bool found = false;
-	struct use use;
-
-	for (size_t i = 0; place_use(place->uses, i, text, &use); i++) {
-		const char *value = own_get(a->own, place->service->name, use.name);
-		_cleanup_(secret_text_freep) char *old = NULL;
-
-		found |= value != NULL;
-		if (!value)
-			continue;
-		old = text;
-		text = place_replace(place->uses, i, old, value);
-	}
-	return found ? steal(text) : NULL;
-}
-
-static bool uses_variable(const struct place *place, const char *name)
-{
-	for (size_t i = 0; i < json_array_size(place->uses); i++)
-		if (streq(json_string_value(json_array_get(json_array_get(place->uses, i), 0)),
-			  name))
-			return true;
-	return false;
-}
-
 /* A word of a command becomes a variable, as in the translation. */
 static char *seal_word(const struct substitution *a, const struct place *place)
 {
@@ -95,24 +63,18 @@ static char *seal_word(const struct substitution *a, const struct place *place)
 
 static void find_text(struct substitution *a, const struct place *place)
 {
-	const char *service = place->service->name,
-		   *key = place->setting ? place->setting->key : "";
-	const bool is_readable = branch_env_get(&a->own->readable, service, key);
-	_cleanup_(secret_text_freep) char *text = NULL;
+	const char *old = place->uses ? place_text(a->values, place) : NULL;
+	bool is_whole = false;
+	_cleanup_(secret_text_freep) char *text = own_text(a->own, place, old, &is_whole);
 	_cleanup_free_ char *name = NULL;
 
-	if (!own_get(a->own, service, key) ||
-	    (!is_readable && pairs_get(&a->own->sealed, key) && uses_variable(place, key)))
-		text = interpolate(a, place);
-	if (!text && own_get(a->own, service, key)) {
+	if (is_whole)
 		json_object_del(json_object_get(a->values->uses, "places"), place->name);
-		text = is_readable ? NULL : xstrdup(own_get(a->own, service, key));
-	}
 	if (!text)
 		return;
 	name = place->word ? seal_word(a, place) : xstrdup(place->name);
 	json_object_set_new(a->texts, name, json_utf8(text));
-	strv_push_unique(&a->services, xstrdup(service));
+	strv_push_unique(&a->services, xstrdup(place->service->name));
 }
 
 /* seal_word() moves the variables of a service, but its words follow them in the list. */
@@ -229,22 +191,20 @@ static void record_fixed(const struct own_values *own, json_t *uses)
 
 int own_apply(const struct own_values *own, struct values *values)
 {
-	_cleanup_(substitution_clear) struct substitution a = { .own = own,
-								.values = values,
-
-								.texts = json_object(),
-								.secrets = json_object() };
+	_cleanup_(substitution_clear) struct substitution a = {
+		.own = own, .values = values, .texts = json_object(), .secrets = json_object()
+	};
+	const char *conflict = own_conflict(own);
 
 	if (!own->readable.count && !own->sealed.count && !own->secrets && !own->is_unread)
 		return 0;
-	for (size_t i = 0; i < own->sealed.count; i++)
-		if (pairs_get(&own->readable, own->sealed.items[i].key))
-			return session_refuse(FAILURE_INVALID,
-					      "remove it from the env file, or create the branch "
-					      "again with only --env-file",
-					      "cannot use variable %s of the branch's env file: "
-					      "--env sets it too",
-					      own->sealed.items[i].key);
+	if (conflict)
+		return session_refuse(
+			FAILURE_INVALID,
+			"remove it from the env file, or create the branch again with only "
+			"--env-file",
+			"cannot use variable %s of the branch's env file: --env sets it too",
+			conflict);
 	record_fixed(own, values->uses);
 	for (size_t i = 0; i < values->manifest->n_services; i++)
 		add_passed(own, values, &values->manifest->services[i]);

@@ -28,14 +28,8 @@ static char *find_remaining(const struct own_values *own, const struct values *v
 	for (size_t i = 0; i < places.count; i++) {
 		const struct place *place = &places.items[i];
 		const char *text = place_text(values, place);
-		bool changes = place->setting &&
-			       (own_get(own, place->service->name, place->setting->key) ||
-				strv_contains(own->secrets, place->setting->secret ?: ""));
-		struct use use;
 
-		for (size_t j = 0; !changes && place_use(place->uses, j, text, &use); j++)
-			changes = own_get(own, place->service->name, use.name);
-		if (!changes && text && strstr(text, old))
+		if (text && !own_changes(own, place, text) && strstr(text, old))
 			return xstrdup(place->name);
 	}
 	return NULL;
@@ -85,25 +79,15 @@ static int check_variable(const struct own_values *own, const struct values *val
 {
 	const char *name = branch_env_name(variable->key),
 		   *old = value_of(values, name, variable->value);
-	const char *fixed = json_string_value(
-		json_object_get(json_object_get(values->uses, "fixed"), variable->key));
-	_cleanup_free_ char *tested = xasprintf(USES_TESTED "%s", variable->key);
-	const char *applied = json_string_value(
-		json_object_get(json_object_get(values->uses, "own"), variable->key));
+	const char *fixed = own_fixed_place(own, values->uses, variable);
 	_cleanup_free_ char *remaining =
 		old && *old && !streq(old, variable->value) && name == variable->key
 			? find_remaining(own, values, old)
 			: NULL;
 
-	if (!fixed && !*variable->value)
-		fixed = json_string_value(
-			json_object_get(json_object_get(values->uses, "fixed"), tested));
-	/* A rollback may return to an image or a path from an earlier value of the branch itself.
-	 */
-	if (fixed && !streq(applied, variable->value) && !(applied && own->branched_at))
+	if (fixed)
 		return refuse_fixed(own, name, fixed);
-	if (!values->uses && strv_contains(values->manifest->variables, name) &&
-	    (!old || remaining))
+	if (own_needs_record(values, name, old && !remaining))
 		return refuse_unrecorded(own, values, name);
 	if (remaining && strlen(old) >= VALUE_DISTINCT_BYTES)
 		terminal_line(stderr,
@@ -138,19 +122,13 @@ static int check_file(const struct own_values *own, const struct values *values,
 	_cleanup_free_ char *hint = xasprintf(
 		"first give the branch its own file with `ployzctl secret set %s/%s -f FILE`",
 		own->reader->ns, place->setting->secret);
-	const char *name = NULL;
-	const json_t *value = NULL;
+	const char *name = file ? own_stale_field(own, place->service->name, file->fields) : NULL;
 
-	json_object_foreach (file ? file->fields : NULL, name, value) {
-		const char *wanted = own_get(own, place->service->name, name);
-
-		if (wanted && !streq(wanted, json_string_value(value)))
-			return session_refuse(FAILURE_INVALID, hint,
-					      "cannot replace variable %s: service %s also gets it "
-					      "in the file %s",
-					      name, place->service->name, place->setting->key);
-	}
-	return 0;
+	if (!name)
+		return 0;
+	return session_refuse(FAILURE_INVALID, hint,
+			      "cannot replace variable %s: service %s also gets it in the file %s",
+			      name, place->service->name, place->setting->key);
 }
 
 int own_check_files(const struct own_values *own, const struct values *values)
@@ -161,9 +139,7 @@ int own_check_files(const struct own_values *own, const struct values *values)
 	for (size_t i = 0; !code && i < places.count; i++) {
 		const struct setting *setting = places.items[i].setting;
 
-		if (setting && setting->secret && !setting->field &&
-		    str_starts(setting->secret, SECRET_OF_PROJECT) &&
-		    !strv_contains(own->secrets, setting->secret))
+		if (setting && own_shares_file(own, setting))
 			code = check_file(own, values, &places.items[i]);
 	}
 	return code;
@@ -182,7 +158,7 @@ int own_check_removed(struct secret_reader *reader, const struct lineage *former
 				  "up its value with `ployzctl secret rm %s/%s`",
 				  former->source, reader->ns, reader->ns, secret->name);
 
-		if (own_version(&own, secret) || (is_env && secret->n_versions))
+		if (own_is_stored(&own, secret))
 			return session_refuse(FAILURE_REFUSED, hint,
 					      "cannot deploy namespace %s: it is a removed branch, "
 					      "and would get the files' values in place of its own",

@@ -13,22 +13,6 @@ void own_clear(struct own_values *own)
 	strv_free(own->secrets);
 }
 
-/* An older ployzctl does not mark what it stores, but no deploy precedes the branch itself. */
-const struct secret_version *own_version(const struct own_values *own, const struct secret *secret)
-{
-	const struct secret_version *last = secret ? secret_version(secret, 0) : NULL;
-
-	if (!last || !str_starts(secret->name, SECRET_OF_PROJECT))
-		return NULL;
-	for (size_t i = secret->n_versions; i-- > 0;)
-		if (secret->versions[i].by_hand)
-			return &secret->versions[i];
-	return secret->origin == SECRET_OWN && (!own->branched_at ||
-						strcmp(last->since ?: "", own->branched_at) < 0)
-		       ? last
-		       : NULL;
-}
-
 static int report_unread(struct own_values *own, const char *name)
 {
 	if (!reader_only_plans(own->reader->ctl, &own->reader->failure))
@@ -98,15 +82,6 @@ int own_read(struct own_values *own)
 			code = read_env_file(own);
 	}
 	return code;
-}
-
-const char *own_get(const struct own_values *own, const char *service, const char *name)
-{
-	const char *value = branch_env_get(&own->readable, service ?: "", name);
-
-	if (!value)
-		value = pairs_get(&own->sealed, name);
-	return value ?: branch_env_get(&own->fields, service ?: "", name);
 }
 
 /* --- values without effect */

@@ -52,6 +52,9 @@ void places_clear(struct places *places);
 const char *place_text(const struct values *values, const struct place *place);
 /* Returns the same setting in another manifest, which may be NULL; or NULL. */
 const struct setting *place_in(const struct place *place, const struct manifest *manifest);
+
+/* --- place-uses.c */
+
 /* Reads an item of the uses of `text`. Returns false at their end, and for one outside the text. */
 bool place_use(const json_t *uses, size_t index, const char *text, struct use *ret);
 /* Gives that use another value, and adapts the uses. The caller frees the new text. */
@@ -88,6 +91,18 @@ int versions_store(const struct values *values);
  * store. The caller frees it. */
 char *versions_bind(const struct values *values, const char *digest);
 
+/* --- version-rules.c */
+
+/* Returns the number of a new version. `secret` may be NULL, and `running` 0. */
+int64_t version_next(const struct secret *secret, int64_t running, unsigned flags);
+/* Whether the running version can stay if it has more variables than the new value. */
+bool version_may_have_more(const char *name, int64_t running, unsigned flags);
+/* Whether `stored`, which may be NULL, has all variables of `value`, with the same values. */
+bool version_has_fields(const struct plaintext *stored, const struct plaintext *value);
+/* Whether the value has nothing that `original`, the source's secret of that name, lacks. */
+bool version_is_copy(const char *name, const struct plaintext *value,
+		     const struct plaintext *original);
+
 /* --- known.c */
 
 /* Sets `known_to` for a secret in `made`, from the versions of the reader. */
@@ -107,12 +122,36 @@ struct own_values {
 void own_clear(struct own_values *own);
 /* Reads what follows `readable`. */
 int own_read(struct own_values *own);
-/* Returns the version (borrowed) that precedes the project's files, or NULL. */
-const struct secret_version *own_version(const struct own_values *own, const struct secret *secret);
-/* Returns the value of a variable (borrowed), or NULL. With a NULL service, only one for all. */
-const char *own_get(const struct own_values *own, const char *service, const char *name);
 /* Warns of the variables and secrets without effect. Call it before branch_env_apply(). */
 void own_warn_unused(const struct own_values *own, const struct values *values);
+
+/* --- own-rules.c; the results that are const are borrowed */
+
+/* Returns the version that precedes the project's files, or NULL. */
+const struct secret_version *own_version(const struct own_values *own, const struct secret *secret);
+/* Returns the value of a variable, or NULL. With a NULL service, only one for all. */
+const char *own_get(const struct own_values *own, const char *service, const char *name);
+/* Whether the secret has such a version, or is an env file of the branch that was not removed. */
+bool own_is_stored(const struct own_values *own, const struct secret *secret);
+/* Returns the text that replaces `old` and must be sealed, or NULL. It adapts the uses of the
+ * place, unless *ret_is_whole: the value of its own key then replaces all of it. The caller frees
+ * the result. */
+char *own_text(const struct own_values *own, const struct place *place, const char *old,
+	       bool *ret_is_whole);
+/* Whether an own value is known to replace the text of the place, or a part of it. */
+bool own_changes(const struct own_values *own, const struct place *place, const char *text);
+/* Returns a variable that both `--env` and the env file set, or NULL. */
+const char *own_conflict(const struct own_values *own);
+/* Returns a key of the project in which the variable's value cannot take effect, or NULL. */
+const char *own_fixed_place(const struct own_values *own, const json_t *uses,
+			    const struct pair *variable);
+/* Whether the variable may be a part of other values, of which there is no record. `stands_alone`:
+ * its old value is known, and stays in no other text. */
+bool own_needs_record(const struct values *values, const char *name, bool stands_alone);
+/* Whether the setting is a file of the project, of which the branch has no own version. */
+bool own_shares_file(const struct own_values *own, const struct setting *setting);
+/* Returns a variable of an env file for which the branch has another value, or NULL. */
+const char *own_stale_field(const struct own_values *own, const char *service, json_t *fields);
 
 /* --- own-check.c */
 

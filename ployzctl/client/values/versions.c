@@ -45,21 +45,6 @@ struct choosing {
 	const struct keyring *keyring;
 };
 
-/* An older version has left the variables that `--env` replaces in the secrets of a branch. */
-static bool has_fields(const struct choosing *c, const char *name, int64_t version, json_t *fields)
-{
-	const struct plaintext *stored = NULL;
-	const char *key = NULL;
-	const json_t *value = NULL;
-
-	if ((c->flags & VERSIONS_BRANCH) && version && str_starts(name, SECRET_OF_PROJECT "env-"))
-		stored = reader_open(c->target, name, version);
-	json_object_foreach (fields, key, value)
-		if (!stored || !json_equal(value, json_object_get(stored->fields, key)))
-			return false;
-	return stored;
-}
-
 /* After a rollback or a failed deploy, the version that runs is not the last one. */
 static int choose(const struct choosing *c, const char *name, const struct plaintext *value,
 		  struct failure *failure)
@@ -68,10 +53,8 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 	const struct secret *secret = reader_secret(c->target, name);
 	const int64_t running = values->committed ? secret_pinned(values->committed, name) : 0;
 	const int64_t known[] = { running, secret ? secret->last : 0 };
-	const struct secret_about about = {
-		c->target->ns, name,
-		MAX2(known[0], known[1]) + (c->flags & VERSIONS_LOST ? SECRET_VERSIONS_SKIPPED : 1)
-	};
+	const struct secret_about about = { c->target->ns, name,
+					    version_next(secret, running, c->flags) };
 	_cleanup_(secret_set_freep) struct secret_set *set = NULL;
 
 	if (value->size > (size_t)SECRET_VALUE_MAX)
@@ -79,7 +62,8 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 				   "cannot store secret %s/%s: it has more than %d bytes", about.ns,
 				   name, SECRET_VALUE_MAX);
 	pin(values->manifest, name, running);
-	if (has_fields(c, name, running, value->fields))
+	if (version_may_have_more(name, running, c->flags) &&
+	    version_has_fields(reader_open(c->target, name, running), value))
 		return 0;
 	set = record_seal_version(&about, value->text, value->size, c->keyring);
 	for (size_t i = known[0] == known[1]; secret && i < ARRAY_SIZE(known); i++) {
@@ -122,22 +106,6 @@ int versions_choose(struct values *values, struct secret_reader *target, unsigne
 	return code;
 }
 
-/* A secret with variables lacks those that `--env` replaces. */
-static bool is_copy(const char *name, const struct plaintext *value,
-		    const struct plaintext *original)
-{
-	const char *key = NULL;
-	const json_t *field = NULL;
-
-	if (!value->fields || !str_starts(name, SECRET_OF_PROJECT "env-"))
-		return value->size == original->size &&
-		       memcmp(value->text, original->text, value->size) == 0;
-	json_object_foreach (value->fields, key, field)
-		if (!json_equal(field, json_object_get(original->fields, key)))
-			return false;
-	return true;
-}
-
 void versions_mark_copies(struct values *values, const char *source, char *const *own)
 {
 	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = values->reader->ctl,
@@ -149,7 +117,7 @@ void versions_mark_copies(struct values *values, const char *source, char *const
 		const struct plaintext *original = reader_open(&reader, set->name, 0);
 
 		if (original && !strv_contains(own, set->name) &&
-		    is_copy(set->name, map_get(&values->made, set->name), original))
+		    version_is_copy(set->name, map_get(&values->made, set->name), original))
 			set->origin = SECRET_COPIED;
 	}
 }

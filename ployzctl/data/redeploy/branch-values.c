@@ -2,7 +2,7 @@
  */
 #include "ployzctl/data/redeploy/branch-values.h"
 
-#include "lib/model/namespace/branch-env.h"
+#include "ployzctl/data/redeploy/branch-rules.h"
 
 void branch_values_init(struct branch_values *b, struct ployzctl *ctl, const char *source,
 			const char *ns)
@@ -26,15 +26,6 @@ void branch_values_clear(struct branch_values *b)
 	reader_clear(&b->target);
 }
 
-static void override(struct pairs *variables, const struct pairs *newer)
-{
-	_cleanup_(pairs_free) struct pairs older = *variables;
-
-	*variables = (struct pairs){ NULL, 0 };
-	branch_env_inherit(variables, newer);
-	branch_env_inherit(variables, &older);
-}
-
 int branch_values_add_file(struct branch_values *b, const char *path)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -51,28 +42,8 @@ int branch_values_add_file(struct branch_values *b, const char *path)
 	if (!variables.count)
 		return session_refuse(FAILURE_INVALID, "write lines of NAME=value into it",
 				      "cannot use env file %s: it has no variable", path);
-	override(&b->given, &variables);
+	branch_override(&b->given, &variables);
 	return 0;
-}
-
-/* A value that this command gives replaces an earlier one of either kind. */
-static void combine(struct branch_values *b, struct manifest *manifest, size_t n_given)
-{
-	struct own_values *own = &b->own;
-
-	override(&own->sealed, &b->given);
-	for (size_t i = 0; i < manifest->branch_env.count; i++) {
-		const struct pair *variable = &manifest->branch_env.items[i];
-
-		if (i < n_given || !pairs_get(&own->sealed, branch_env_name(variable->key)))
-			pairs_add(&own->readable, variable->key, variable->value);
-	}
-	for (size_t i = 0; i < b->parent.sealed.count; i++)
-		if (!own_get(own, NULL, b->parent.sealed.items[i].key))
-			pairs_add(&own->sealed, b->parent.sealed.items[i].key,
-				  b->parent.sealed.items[i].value);
-	pairs_free(&manifest->branch_env);
-	branch_env_inherit(&manifest->branch_env, &own->readable);
 }
 
 static int check_removed(struct branch_values *b)
@@ -86,7 +57,7 @@ static int check_removed(struct branch_values *b)
 				    "` first, or add --copy-secrets",
 				    b->target.ns);
 
-	if (!removed || removed->n_versions || removed->origin == SECRET_COPIED || b->given.count)
+	if (!branch_loses_env_file(removed, &b->given))
 		return 0;
 	return session_refuse(
 		FAILURE_REFUSED, hint,
@@ -108,7 +79,7 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 		code = check_removed(b);
 	if (code)
 		return code;
-	combine(b, manifest, n_given);
+	branch_combine(b, manifest, n_given);
 	for (size_t i = 0; i < b->source.stored.count; i++)
 		if (values_are_used(manifest, b->source.stored.items[i]->name))
 			strv_push(&b->used, xstrdup(b->source.stored.items[i]->name));
@@ -118,25 +89,10 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 	return code;
 }
 
-/* Returns the secrets of the source that the branch replaces. The caller owns the list. */
-static char **find_replaced(const struct branch_values *b)
-{
-	char **names = strv_copy((char *[]){ SECRET_BRANCH_ENV, NULL });
-
-	for (const struct map_item *i = NULL; (i = map_next(&b->values.made, i));)
-		strv_push(&names, xstrdup(i->key));
-	for (char **name = b->used; name && *name; name++)
-		if (secret_is_generated(*name) && !values_are_used(b->values.manifest, *name) &&
-		    !strv_contains(b->own.secrets, *name) &&
-		    !strv_contains(b->parent.secrets, *name))
-			strv_push(&names, xstrdup(*name));
-	return names;
-}
-
 static int copy_secrets(struct branch_values *b, bool replace_own)
 {
 	struct ployzctl *ctl = b->target.ctl;
-	_cleanup_(strv_freep) char **replaced = find_replaced(b);
+	_cleanup_(strv_freep) char **replaced = branch_replaced_secrets(b);
 	const bool marks = b->parent.secrets && features_here(ctl, "leased", FEATURE_VALUES);
 	const struct secret_copying how = { b->source.ns, replace_own, replaced,
 					    marks ? b->parent.secrets : NULL };
@@ -148,7 +104,7 @@ static int copy_secrets(struct branch_values *b, bool replace_own)
 		const struct secret *stored = reader_secret(&b->target, set->name);
 		const bool is_new = !stored || !stored->n_versions;
 
-		if (!streq(set->name, SECRET_BRANCH_ENV) || (is_new && !b->given.count))
+		if (branch_secret_is_copy(set->name, is_new, &b->given))
 			set->origin = SECRET_COPIED;
 		secret_copies_add(b->copies, set, is_new);
 	}

@@ -4,7 +4,7 @@
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/deploy/branch-variables.h"
-#include "ployzctl/data/redeploy/branch-values.h"
+#include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 
 struct branch_options {
@@ -280,11 +280,11 @@ static int check_variables(const struct branch *branch, const struct manifest *m
 static int set_variables(struct branch *branch, struct manifest *manifest)
 {
 	const struct snapshot_head *removed = snapshot_head(branch->inventory.snapshot, branch->ns);
-	const struct lineage *former = removed ? removed->head->lineage : NULL;
 	const size_t given = branch->env.count;
 	int code = check_variables(branch, manifest);
 
-	if (!code && former && streq(former->source, branch->source) && !branch->options->reset_env)
+	if (!code && removed && branch_is_of(removed->head, branch->source) &&
+	    !branch->options->reset_env)
 		code = branch_variables_read(branch->ctl, removed->head, &branch->env);
 	if (code)
 		return code;
@@ -340,13 +340,11 @@ static void undo(struct branch *branch)
 		return;
 	}
 	at = snapshot_head(inventory->snapshot, branch->ns);
-	if (at &&
-	    (at->head->n_services || (at->head->open && !streq(at->head->open->deploy, deploy))))
+	if (at && branch_name_is_taken(at->head, deploy))
 		return;
 	deletion.sequence = lookup_sequence(inventory, branch->ns);
 	for (size_t i = 0; i < inventory->n_items; i++)
-		if (inventory->items[i].state == ITEM_UNCOMMITTED &&
-		    streq(inventory->items[i].record->uncommitted, deploy))
+		if (branch_has_made(&inventory->items[i], deploy))
 			*array_add(deletion.targets, deletion.n_targets) = &inventory->items[i];
 	if (deletion.n_targets)
 		deletion_run(&deletion);
@@ -358,9 +356,7 @@ static int execute(struct branch *branch)
 	int code = secret_copies_store(branch->values.copies)
 			   ?: deploy_task_submit(&branch->filling.task);
 
-	/* After any other end, the branch exists or may still commit. */
-	if (code == EXIT_USAGE || code == EXIT_LEASE_HELD || code == EXIT_STALE ||
-	    code == EXIT_FAILED || code == EXIT_NO_QUORUM)
+	if (branch_has_failed(code))
 		undo(branch);
 	if (branch->filling.task.committed)
 		record_store(&branch->values.values);
@@ -390,7 +386,7 @@ static int run(struct branch *branch)
 	if (!code)
 		code = filling_plan(&branch->filling);
 	if (code || branch->ctl->options.dry_run ||
-	    !session_confirm(branch->ctl->options.yes || !branch->lineage.n_volumes,
+	    !session_confirm(!branch_needs_consent(&branch->lineage, branch->ctl->options.yes),
 			     "Copy the volumes, and start the branch?", branch->what, &code))
 		return code;
 	return execute(branch);

@@ -1,5 +1,6 @@
 /* `ployzctl promote`: deploys the images of a branch with the manifest of its source. */
 #include "ployzctl/client/copies/copies.h"
+#include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 
 static const struct config_row rows[] = {
@@ -11,31 +12,16 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_promote = { rows, 0, NULL };
 
-static void take_images(struct release *source, const struct release *branch)
+static void print_unpromoted(const struct manifest *source, const struct manifest *branch)
 {
-	struct pairs digests = { NULL, 0 };
-
-	for (size_t i = 0; i < source->manifest->n_services; i++) {
-		struct service *service = &source->manifest->services[i];
-		const struct service *theirs = manifest_service(branch->manifest, service->name);
-		const char *digest = pairs_get(&(theirs ? branch : source)->digests, service->name);
-
-		if (digest)
-			pairs_add(&digests, service->name, digest);
-		if (!theirs) {
+	for (size_t i = 0; i < source->n_services; i++)
+		if (!manifest_service(branch, source->services[i].name))
 			terminal_line(stderr, "service %s keeps its image: the branch lacks it",
-				      service->name);
-			continue;
-		}
-		free(service->image);
-		service->image = xstrdup(theirs->image);
-	}
-	pairs_free(&source->digests);
-	source->digests = digests;
-	for (size_t i = 0; i < branch->manifest->n_services; i++)
-		if (!manifest_service(source->manifest, branch->manifest->services[i].name))
+				      source->services[i].name);
+	for (size_t i = 0; i < branch->n_services; i++)
+		if (!manifest_service(source, branch->services[i].name))
 			terminal_line(stderr, "service %s is not promoted: only the branch has it",
-				      branch->manifest->services[i].name);
+				      branch->services[i].name);
 }
 
 /* *first is the deploy of the branch that the first attempt has found; the caller frees it. */
@@ -56,7 +42,7 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 
 	if (!at)
 		return code ? code : namespace_report_missing(inventory.snapshot, ns);
-	if (!at->head->lineage || !streq(at->head->lineage->source, source))
+	if (!branch_is_of(at->head, source))
 		return session_refuse(
 			FAILURE_REFUSED, "run `ployzctl ns ls` to see the source of each branch",
 			"cannot %s: namespace %s is not a branch of %s", what, ns, source);
@@ -69,7 +55,8 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 		       ?: filling_redeploy(&filling, &inventory, source, what);
 	if (code)
 		return code;
-	take_images(filling.release, branch);
+	print_unpromoted(filling.release->manifest, branch->manifest);
+	branch_promote_images(filling.release, branch);
 	filling.task.approved = true;
 	filling.task.plan_seq = lookup_sequence(&inventory, source);
 	if (!ctl->options.why)
