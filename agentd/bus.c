@@ -2,6 +2,7 @@
 #include "agentd/agentd.h"
 #include "agentd/deploy/takeover.h"
 #include "agentd/image/bases.h"
+#include "agentd/instance/succession.h"
 #include "agentd/reseal.h"
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
@@ -303,9 +304,7 @@ static bool has_address_to_take(struct bus_call *call, const struct agentd *agen
 	const struct instance *old =
 		order->address_of ? facts_get(agentd->facts, order->address_of) : NULL;
 
-	if (!order->address_of || (old && streq(old->ns, order->command.ns) &&
-				   streq(old->service, order->service->name) &&
-				   old->slot == order->slot && instance_holds_address(old)))
+	if (!order->address_of || succession_may_take_address(order, old))
 		return true;
 	bus_call_failf(call, FAILURE_REFUSED, NEXT_DEPLOY,
 		       "cannot start %s: the instance whose address it takes has disappeared",

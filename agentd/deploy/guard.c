@@ -3,6 +3,7 @@
  * copy's containers at boot. */
 #include "agentd/agentd.h"
 #include "agentd/deploy/deploy.h"
+#include "agentd/deploy/guard-rules.h"
 
 #include "lib/model/rules/rewind.h"
 
@@ -55,11 +56,11 @@ void guard_serve(struct bus_call *call, void *request, void *userdata)
 	}
 	for (struct map_item *i = NULL; guards && (i = map_next(&agentd->controls, i));) {
 		struct control *control = i->value;
+		const enum guard_step next = guard_rules_step(control, name);
 
-		if (!strv_contains(control->mounts, name) ||
-		    !(control->engine_restarts || control->policy))
+		if (next == GUARD_DONE)
 			continue;
-		if (control->policy_stuck) {
+		if (next == GUARD_REFUSE) {
 			control->policy_stuck = false;
 			refuse(agentd, call, order, NEXT_ENGINE,
 			       xasprintf("cannot clear the restart policy of %s", i->key));
@@ -93,14 +94,19 @@ void guard_accept(struct bus_call *call, void *object, void *userdata)
 	_cleanup_free_ char *name = rewind_snapshot_name(request->generation);
 	int r = 0;
 
-	if (request->backup && !record) {
-		r = accept_backup(agentd, request);
-	} else if (request->backup || !record || record->copy.state != COPY_KEPT) {
+	switch (guard_rules_accept(request, record ? &record->copy : NULL)) {
+	case ACCEPT_REFUSE:
 		steps_refuse(agentd, call, "accept", &order, NEXT_REPEAT,
 			     "a deploy has changed the copy");
 		return;
-	} else if (record->copy.capture->kind == CAPTURE_STANDBY) {
+	case ACCEPT_BACKUP:
+		r = accept_backup(agentd, request);
+		break;
+	case ACCEPT_STANDBY:
 		r = copies_rename(agentd->copies, record, name);
+		break;
+	case ACCEPT_DONE:
+		break;
 	}
 	if (r < 0)
 		steps_refuse(agentd, call, "accept", &order, failure_write_hint(r), strerror(-r));

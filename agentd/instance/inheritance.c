@@ -1,28 +1,9 @@
 /* Inheritance: gives a new container the data that the previous instance of its slot has written to
  * the VOLUMEs of its image, and records what its own VOLUMEs hold before its first start. */
 #include "agentd/agentd.h"
-#include "agentd/instance/instance.h"
-#include "lib/model/rules/mounts.h"
+#include "agentd/instance/succession.h"
 
 #define SCAN_USEC (30 * 1000000ull)
-
-/* Returns the newest other instance of the slot, or NULL. */
-static const struct control *predecessor(const struct control *control)
-{
-	const struct instance *fact = control->fact;
-	const struct control *found = NULL;
-
-	for (struct map_item *i = NULL; (i = map_next(&control->agentd->controls, i));) {
-		const struct control *other = i->value;
-
-		if (other != control && other->container && other->want != WANT_REMOVE &&
-		    other->fact->slot == fact->slot && streq(other->fact->service, fact->service) &&
-		    streq(other->fact->ns, fact->ns) &&
-		    (!found || other->fact->epoch > found->fact->epoch))
-			found = other;
-	}
-	return found;
-}
 
 static void on_compared(void *userdata)
 {
@@ -42,53 +23,26 @@ bool inheritance_compare(struct control *control)
 
 	if (control->compared || !control->agentd->image_dirs.map.count)
 		return false;
-	old = predecessor(control);
+	old = succession_predecessor(&control->agentd->controls, control);
 	if (old)
 		control->scan = image_scans_begin(control->agentd, NULL, old->fact->id, SCAN_USEC,
 						  on_compared, control);
 	return control->scan;
 }
 
-enum bequest { BEQUEST_NONE, BEQUEST_TAKE, BEQUEST_GIVE_UP, BEQUEST_REFUSE };
-
-/* Only a leased that sends `unmounted` has a plan that knows of the data. With an older one, the
- * data stays on the machine when the old instance is removed. */
-static enum bequest bequest_of(const struct control *control, const struct control *old,
-			       const struct image_dir *dir)
-{
-	const struct instance *fact = control->fact;
-	const struct service *service = control->order->service;
-
-	if (!streq(dir->ns, fact->ns) || !streq(dir->service, fact->service) ||
-	    dir->slot != fact->slot || dir->discarded || service_mounts_path(service, dir->target))
-		return BEQUEST_NONE;
-	/* The container of a job is created again. */
-	if (fact->finished && strv_contains(dir->users, fact->id))
-		return BEQUEST_TAKE;
-	if (!old)
-		return dir->orphaned && image_dir_has_data(dir) ? BEQUEST_TAKE : BEQUEST_NONE;
-	if (!strv_contains(dir->users, old->fact->id))
-		return BEQUEST_NONE;
-	if (old->want == WANT_STOP || old->fact->state == INSTANCE_STOPPED)
-		return image_dir_has_data(dir) ? BEQUEST_TAKE : BEQUEST_NONE;
-	if (service->update == UPDATE_START_FIRST)
-		return BEQUEST_GIVE_UP;
-	if (old->fact->state == INSTANCE_FAILED || old->fact->finished)
-		return image_dir_has_data(dir) ? BEQUEST_TAKE : BEQUEST_NONE;
-	return dir->written && control->order->unmounted ? BEQUEST_REFUSE : BEQUEST_NONE;
-}
-
 int inheritance_mount(struct control *control, json_t *body, struct failure *failure)
 {
 	struct agentd *agentd = control->agentd;
-	const struct control *old = agentd->image_dirs.map.count ? predecessor(control) : NULL;
+	const struct control *old = agentd->image_dirs.map.count
+					    ? succession_predecessor(&agentd->controls, control)
+					    : NULL;
 	_cleanup_(strv_freep) char **targets = NULL;
 	bool changed = false;
 	int r = 0;
 
 	for (struct map_item *i = NULL; (i = map_next(&agentd->image_dirs.map, i));) {
 		struct image_dir *dir = i->value;
-		enum bequest bequest = bequest_of(control, old, dir);
+		enum bequest bequest = succession_bequest(control, old, dir);
 
 		if (bequest == BEQUEST_REFUSE)
 			return failure_set(failure, FAILURE_REFUSED, NULL,

@@ -1,7 +1,8 @@
 /* Writers: keeps a container from starting while another one can write to its exclusive volume, or
  * can use its address. */
 #include "agentd/agentd.h"
-#include "agentd/instance/instance.h"
+#include "agentd/instance/succession.h"
+#include "agentd/instance/writer-rules.h"
 
 #define NEXT_WRITER "run `ployzctl deploy sweep %s`, or " NEXT_DEPLOY
 
@@ -10,46 +11,28 @@ static const char *contested(const struct control *a, const struct control *b)
 {
 	const char *volume = a == b ? NULL : conflicts_volume(&a->writer, &b->writer);
 
-	if (volume || a == b || a->fact->slot != b->fact->slot ||
-	    !streq(a->fact->service, b->fact->service) || !streq(a->fact->ns, b->fact->ns))
+	if (volume || !succession_shares_slot(a, b))
 		return volume;
 	return image_data_shared(a->agentd, a->fact->id, b->fact->id);
 }
 
-static bool share_address(const struct control *a, const struct control *b)
-{
-	return a != b && a->fact->address && streq(a->fact->address, b->fact->address) &&
-	       a->fact->slot == b->fact->slot && streq(a->fact->service, b->fact->service) &&
-	       streq(a->fact->ns, b->fact->ns);
-}
-
 bool writers_conflict(const struct control *a, const struct control *b)
 {
-	return conflicts_port(a->service, b->service) || contested(a, b) || share_address(a, b);
-}
-
-static bool is_in_service(const struct control *control)
-{
-	enum instance_state state = (enum instance_state)control->fact->state;
-
-	return control->want == WANT_RUN && !control->fact->finished &&
-	       !control_is_barred(control) && state >= INSTANCE_STARTING &&
-	       state <= INSTANCE_UNREADY;
+	return conflicts_port(a->service, b->service) || contested(a, b) ||
+	       writer_rules_share_address(a, b);
 }
 
 /* Whether the engine has shown that the container neither runs nor can start by itself. If not,
- * sends the request that may show it. A stopped container with a restart policy starts with the
- * engine. */
+ * sends the request that may show it. */
 static bool is_quiet(struct control *control)
 {
-	if ((control_is_busy(control) && !control->saving) || control->policy ||
-	    control->agentd->writers.booting)
-		return false;
-	if (control->process == PROCESS_UNKNOWN)
+	const enum writer_step step = writer_rules_step(control, control->agentd->writers.booting);
+
+	if (step == WRITER_INSPECT)
 		control_inspect(control);
-	else if (control->process == PROCESS_ENDED && control->engine_restarts)
+	else if (step == WRITER_CLEAR_POLICY)
 		control_clear_policy(control);
-	return control->process == PROCESS_ENDED && !control->engine_restarts;
+	return step == WRITER_QUIET;
 }
 
 const char *writers_command(const struct agentd *agentd, const struct writer *writer,
@@ -59,8 +42,7 @@ const char *writers_command(const struct agentd *agentd, const struct writer *wr
 		const struct instance *fact = facts_get(agentd->facts, i->key);
 		const char *volume = conflicts_volume(writer, i->value);
 
-		if (volume && fact && fact->state != INSTANCE_STOPPED &&
-		    !streq(fact->deploy, deploy)) {
+		if (volume && writer_rules_command_blocks(fact, deploy)) {
 			*ret_volume = volume;
 			return i->key;
 		}
@@ -107,13 +89,12 @@ bool writers_admit(struct control *control)
 		const char *name = other->container ? contested(control, other) : NULL;
 		_cleanup_free_ char *what = name ? xasprintf("volume %s", name) : NULL;
 
-		if (!name && other->container && share_address(control, other) && !is_quiet(other))
+		if (!name && other->container && writer_rules_share_address(control, other) &&
+		    !is_quiet(other))
 			return false;
 		if (!name)
 			continue;
-		/* A deploy may resume the old instance before it removes the candidate. */
-		if (control->fact->state != INSTANCE_UNREADY && !control->fact->finished &&
-		    is_in_service(other)) {
+		if (writer_rules_refuse(control, other, control_is_barred(other))) {
 			refuse(control, other, what);
 			return false;
 		}
