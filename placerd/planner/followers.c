@@ -1,4 +1,5 @@
-/* Followers (pure): finds the services that are restarted after the commit, in a second deploy. */
+/* Followers (pure decision): finds the services that are restarted after the commit, in a second
+ * deploy. */
 #include "placerd/planner/planner.h"
 
 /* Returns false if the plan already has the service as a follower. */

@@ -1,11 +1,10 @@
 /* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
-#include "placerd/planner/planner.h"
+#include "placerd/planner/hazards.h"
 
 #include "lib/model/rules/mounts.h"
 
-/* Returns NULL if the row has no old instance, or its machine does not list the image. */
-static const struct image_seen *old_image_of(const struct placing *placing,
-					     const struct plan_slot *row)
+const struct image_seen *hazards_old_image(const struct placing *placing,
+					   const struct plan_slot *row)
 {
 	const struct probe *probe =
 		host_find(placing->planning, row->from ?: row->machine)->view->probe;
@@ -16,10 +15,10 @@ static const struct image_seen *old_image_of(const struct placing *placing,
 	return NULL;
 }
 
-/* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
-static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
+const struct image_seen *hazards_image(const struct placing *placing, const struct plan_slot *row)
 {
-	return build_on(placing, &placing->build, placing->source) ?: old_image_of(placing, row);
+	return build_on(placing, &placing->build, placing->source)
+		       ?: hazards_old_image(placing, row);
 }
 
 static bool has_finished(const struct planning *planning, const struct head_service *service)
@@ -77,8 +76,8 @@ static void stop_removed_writers(const struct placing *placing, const char *mach
 	}
 }
 
-/* Returns the row's old instance if its machine lists it, or NULL. */
-static const struct instance *old_of(const struct planning *planning, const struct plan_slot *row)
+const struct instance *hazards_old_instance(const struct planning *planning,
+					    const struct plan_slot *row)
 {
 	const struct host *host = host_find(planning, row->from ?: row->machine);
 
@@ -103,7 +102,7 @@ static const char *contested(const struct placing *placing, const struct plan_sl
 		if (!service_writes_exclusive(input->manifest, placing->service, volume))
 			continue;
 		before = input->before ? manifest_service(input->before, row->service) : NULL;
-		old = old_of(placing->planning, row);
+		old = hazards_old_instance(placing->planning, row);
 		if ((before && service_writes(before, volume)) ||
 		    (old && strv_contains(old->writes, volume)))
 			return volume;
@@ -124,7 +123,7 @@ static void warn_pre_deploy(const struct placing *placing, const struct plan_slo
 			    const char *volume)
 {
 	struct planning *planning = placing->planning;
-	const struct instance *old = old_of(planning, row);
+	const struct instance *old = hazards_old_instance(planning, row);
 
 	if (!placing->service->pre_deploy || planning->input->relocation || !old ||
 	    (old->finished && !old->job) || old->state > INSTANCE_DRAINING ||
@@ -182,8 +181,9 @@ static void warn_old_agentd(const struct placing *placing, const struct plan_slo
 static bool could_overlap(const struct placing *placing, const struct plan_slot *row)
 {
 	const struct service *service = placing->service;
-	const struct instance *old = old_of(placing->planning, row);
-	_cleanup_(strv_freep) char **unmounted = service_unmounted(service, image_of(placing, row));
+	const struct instance *old = hazards_old_instance(placing->planning, row);
+	_cleanup_(strv_freep) char **unmounted =
+		service_unmounted(service, hazards_image(placing, row));
 
 	for (size_t i = 0; i < service->n_mounts; i++)
 		if (gets_new_copy(placing->planning->plan, service->mounts[i].volume))
@@ -217,80 +217,6 @@ static void advise_overlap(const struct placing *placing, struct plan_slot *row)
 	row->why_update = strbuf_steal(&text);
 }
 
-static bool has_mount(const struct service *service, const struct mount *mount)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (streq(service->mounts[i].target, mount->target) &&
-		    streq(service->mounts[i].volume, mount->volume) &&
-		    streq(service->mounts[i].bind, mount->bind))
-			return true;
-	return false;
-}
-
-static bool has_writable_mounts_of(const struct service *service, const struct service *other)
-{
-	for (size_t i = 0; i < other->n_mounts; i++)
-		if (!other->mounts[i].readonly && !other->mounts[i].tmpfs &&
-		    !has_mount(service, &other->mounts[i]))
-			return false;
-	return true;
-}
-
-/* Whether the old instance, if it is resumed, finds what the new one has written. */
-static bool writes_same_data(const struct placing *placing, const struct plan_slot *row)
-{
-	_cleanup_(strv_freep) char **paths =
-		service_unmounted(placing->service, image_of(placing, row));
-	_cleanup_(strv_freep) char **old_paths =
-		service_unmounted(placing->before, old_image_of(placing, row));
-
-	for (char **path = paths; path && *path; path++)
-		if (!strv_contains(old_paths, *path))
-			return false;
-	return has_writable_mounts_of(placing->before, placing->service) &&
-	       has_writable_mounts_of(placing->service, placing->before);
-}
-
-bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row)
-{
-	const struct service *service = placing->service;
-	const struct instance *old = old_of(placing->planning, row);
-
-	if (row->update != UPDATE_STOP_FIRST || row->from || !old || !old->address ||
-	    !instance_holds_address(old) || old->finished || !placing->before)
-		return false;
-	/* The packet filter has one set of rules for an address. */
-	return service_has_address(service) && service->network == placing->before->network &&
-	       !service->once && !service->schedule;
-}
-
-static bool starts_on_other_data(const struct placing *placing, const struct plan_slot *row)
-{
-	if (placing->before && row->old && !row->from)
-		return !writes_same_data(placing, row);
-	if (placing->before && !row->from)
-		return !has_writable_mounts_of(placing->before, placing->service);
-	return !has_writable_mounts_of(&(struct service){ 0 }, placing->service);
-}
-
-/* Any new instance can pass a write on to another one, whose data a failed deploy would give up. */
-bool hazards_change_data(const struct planning *planning)
-{
-	const struct plan *plan = planning->plan;
-
-	for (size_t i = 0; i < plan->n_volumes; i++)
-		if (plan->volumes[i].from || plan->volumes[i].fill)
-			return true;
-	for (size_t i = 0; i < plan->n_slots; i++) {
-		const struct plan_slot *row = &plan->slots[i];
-
-		if ((row->action == SLOT_START || row->action == SLOT_REPLACE) &&
-		    starts_on_other_data(plan_placing(planning, row->service), row))
-			return true;
-	}
-	return false;
-}
-
 void hazards_plan(const struct placing *placing)
 {
 	struct plan *plan = placing->planning->plan;
@@ -304,7 +230,7 @@ void hazards_plan(const struct placing *placing)
 		    !streq(row->service, placing->service->name))
 			continue;
 		starts = true;
-		warning = service_unmounted_warning(placing->service, image_of(placing, row));
+		warning = service_unmounted_warning(placing->service, hazards_image(placing, row));
 		if (warning) {
 			plan_add_warning_once(plan, warning);
 			warn_old_agentd(placing, row);
@@ -317,8 +243,9 @@ void hazards_plan(const struct placing *placing)
 	}
 	for (size_t i = 0; i < plan->n_slots; i++)
 		if (plan->slots[i].old && streq(plan->slots[i].service, placing->service->name))
-			service_warn_image_data(placing->service, &plan->slots[i],
-						old_of(placing->planning, &plan->slots[i]), plan);
+			service_warn_image_data(
+				placing->service, &plan->slots[i],
+				hazards_old_instance(placing->planning, &plan->slots[i]), plan);
 	if (starts && runs_again(placing))
 		plan_warn(placing->planning, WARNING_SERVICE_RUNS_AGAIN,
 			  OBJECT_OF(placing->service->name),

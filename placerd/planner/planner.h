@@ -305,9 +305,6 @@ void local_warn_apart(struct planning *planning);
 
 /* Adds warnings, and marks the removals that must stop first. Call it after placing all slots. */
 void hazards_plan(const struct placing *placing);
-bool hazards_change_data(const struct planning *planning); /* an instance gets other data */
-/* If not, whether the row's new instance may take the old one's address, and so its clients. */
-bool hazards_allow_address(const struct placing *placing, const struct plan_slot *row);
 
 /* --- renewal.c */
 

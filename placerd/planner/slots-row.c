@@ -1,4 +1,5 @@
-/* Adds the row of one slot to the plan: kept, replaced on its machine, or started (pure). */
+/* Adds the row of one slot to the plan: kept, replaced on its machine, or started (pure decision).
+ */
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 

@@ -1,4 +1,5 @@
 /* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
+#include "placerd/planner/addresses.h"
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
@@ -287,27 +288,16 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	placing->tolerated = NULL;
 }
 
-static void keep_addresses(const struct placing *placing)
-{
-	const struct plan *plan = placing->planning->plan;
-
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if (plan->slots[i].action == SLOT_REPLACE &&
-		    streq(plan->slots[i].service, placing->service->name))
-			plan->slots[i].keeps_address =
-				hazards_allow_address(placing, &plan->slots[i]);
-}
-
 /* A replacement can cause further ones, so the search repeats. */
 void slots_replace_with(struct planning *planning)
 {
 	_cleanup_free_ bool *done = xcalloc(planning->n_placings + 1, sizeof(*done));
 	const struct plan *plan = planning->plan;
 	bool found = planning->input->head && !plan->n_refusals;
-	const bool same_data = found && plan->continuity && !hazards_change_data(planning);
+	const bool same_data = found && plan->continuity && !addresses_data_changes(planning);
 
 	for (size_t i = 0; same_data && i < planning->n_placings; i++)
-		keep_addresses(&planning->placings[i]);
+		addresses_keep(&planning->placings[i]);
 	while (found) {
 		found = false;
 		for (size_t i = 0; i < planning->n_placings; i++) {
@@ -325,7 +315,7 @@ void slots_replace_with(struct planning *planning)
 				    streq(plan->slots[j].service, placing->service->name))
 					replace_kept(placing, j, other);
 			if (same_data)
-				keep_addresses(placing);
+				addresses_keep(placing);
 		}
 	}
 }

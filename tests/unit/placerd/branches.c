@@ -87,6 +87,11 @@ static const struct branch_row {
 	       CHANGES) },
 	{ CASE("a service has another value", BRANCH, OTHER(""), WITH_ENV("1"), WITH_ENV("2"),
 	       CHANGES) },
+	{ CASE("an older client drops a sealed value", BRANCH, OTHER(""),
+	       DB(",'env':{'A':{'secret':'ployz-branch-env-db','version':1,'field':'A'}}"), DB(""),
+	       "refused: cannot apply the values of branch shop: this ployzctl is too old => use "
+	       "the "
+	       "cluster's version of ployzctl\n") },
 	{ CASE("the source gets the manifest of its branch", SOURCE, OTHER(""), DB(""),
 	       WITH_ENV("1"),
 	       "refused: cannot use the variables of a branch: namespace shop is not a branch => "
