@@ -1,4 +1,5 @@
-/* Decides which age and marks a new copy gets, and whether it may replace a standby (pure). */
+/* Decides which age and marks a new copy gets, and whether it may replace a standby (pure
+ * decision). */
 #include "leased/rollout/rollout.h"
 
 #include "lib/model/rules/rewind.h"

@@ -1,4 +1,4 @@
-/* Chooses and remembers the host names of slots with data (pure). */
+/* Chooses and remembers the host names of slots with data (pure decision). */
 #include "lib/model/rules/hostname.h"
 
 #include "lib/base/str.h"

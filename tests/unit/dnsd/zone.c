@@ -488,6 +488,47 @@ static void test_size(void)
 	zone_free(zone);
 }
 
+#define WEB_WITH_A "\"services\":[{\"name\":\"web\",\"slots\":[" SLOT(0, "a", "10.101.1.2") "]}]"
+
+/* The open deploy d4 has given the address of the committed instance `a` to its candidate, unless
+ * the row has another one. */
+static void test_inherited_address(void)
+{
+	static const struct {
+		const char *name, *old, *candidate, *address;
+		bool ready, running;
+	} rows[] = {
+		{ "a stopped instance counts as running until its address is taken", "stopped",
+		  "created", "10.101.1.2", false, true },
+		{ "a ready candidate serves its clients", "stopped", "ready", "10.101.1.2", true,
+		  true },
+		{ "but not on another address", "stopped", "ready", "10.101.1.7", false, true },
+		{ "a candidate that waits leaves the slot ready", "ready", "created", "10.101.1.2",
+		  true, true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct zone *zone = zone_new();
+		_cleanup_free_ char *facts = xasprintf(
+			FACTS(FACT(0, "a", "%s",
+				   "10.101.1.2") ",{\"id\":\"n\",\"namespace\":\"shop\","
+						 "\"service\":\"web\",\"slot\":0,\"deploy\":\"d4\","
+						 "\"state\":\"%s\",\"address\":\"%s\"}"),
+			rows[i].old, rows[i].candidate, rows[i].address);
+		const struct zone_slot *slot = NULL;
+
+		take(zone, MEMBER_M1, ACTIVE("m1"));
+		take(zone, HEAD_SHOP,
+		     "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d3\"," WEB_WITH_A
+		     ",\"open\":{\"deploy\":\"d4\",\"epoch\":4," WEB_WITH_A "}}");
+		take(zone, FACTS_M1, facts);
+		slot = zone_slot(web(zone), 0);
+		ok(slot->ready == rows[i].ready && slot->running == rows[i].running, "%s",
+		   rows[i].name);
+		zone_free(zone);
+	}
+}
+
 int main(void)
 {
 	struct zone *zone;
@@ -517,6 +558,7 @@ int main(void)
 	test_ranks();
 	test_numbers();
 	test_changes();
+	test_inherited_address();
 	test_size();
 	is_int(blocks_live - blocks, 0, "no memory is left behind");
 	return tap_done();

@@ -24,6 +24,8 @@
 #define TESTED(result) "< m1 probe {\"ports\":{\"items\":[{\"instance\":\"shop.web.0.d1\",\"port\":80" result "}]}}\n"
 #define PAGE(status) \
 	"< m1 start {\"miss\":{\"text\":\"bad page\",\"expected\":true,\"status\":" #status "},\"instance\":" INSTANCE("shop.web.0.d2", "starting") "}\n"
+#define ALIAS ",\"aliases\":[\"www\"]"
+#define OPEN_SLOT "\"machine\":\"m1\"}],\"aliases\":[\"www\"]"
 #define RUN_FAILS "enter start\n< m1 run {\"state\":\"failed\",\"exit_code\":1}\n"
 
 static const struct script_row rows[] = {
@@ -53,6 +55,42 @@ static const struct script_row rows[] = {
 	  LISTED("") "enter names\n"
 	  "unsent hostname\n"
 	  "> m1 agentd.start" },
+	{ "nor does one that sets its own",
+	  { .manifest = SHOP(DATA ",\"hostname\":\"own\"", ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  LISTED("") "enter names\n"
+	  "unsent 0123456789ab\n"
+	  "> m1 agentd.start" },
+	{ "the container's name precedes that in the head",
+	  { .manifest = SHOP(DATA, ""), .head = HEAD_WITH(",\"hostnames\":{\"web.0\":\"bbbbbbbbbbbb\"}"), .plan = OVERLAP },
+	  LISTED("") "enter names\n"
+	  "sent \"hostname\":\"0123456789ab\"" },
+	{ "the commit records the name",
+	  { .manifest = SHOP(DATA, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  LISTED("") "enter names\nenter commit\n"
+	  "sent \"hostnames\":{\"web.0\":\"0123456789ab\"}" },
+	{ "also that of a service that has lost its volume, and may return to it",
+	  { .manifest = SHOP("", ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  LISTED(",\"writes\":[\"data\"]") "enter names\nenter commit\n"
+	  "sent \"hostnames\":{\"web.0\":\"0123456789ab\"}" },
+	{ "but not the default",
+	  { .manifest = SHOP(DATA, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  LISTED(",\"hostname\":\"2acf1e4b3d23\"") "enter names\nenter commit\n"
+	  "sent append PLOYZ_INTENT\n"
+	  "unsent hostnames" },
+	{ "a replacement takes no address that the plan does not give it",
+	  { .manifest = SHOP(DATA, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  LISTED("") "enter names\n"
+	  "unsent address_of\n"
+	  "> m1 agentd.start" },
+	{ "the open deploy names the instance whose address is taken over",
+	  { .manifest = SHOP(ALIAS, ""), .head = HEAD_WITH(""), .plan = PLAN_WITH("", REPLACES("web", ",\"keeps_address\":true")) },
+	  "enter volumes\n"
+	  "sent " OPEN_SLOT },
+	{ "and no other old instance",
+	  { .manifest = SHOP(ALIAS, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  "enter volumes\n"
+	  "sent \"aliases\":[\"www\"]\n"
+	  "unsent " OPEN_SLOT },
 	{ "a page that works must keep working",
 	  { .manifest = SHOP(SITE, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
 	  LISTED("") "enter baseline\n" TESTED(",\"open\":true,\"status\":404")
