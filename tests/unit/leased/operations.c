@@ -1,0 +1,164 @@
+/* Tests what a rollout does for each verb. The rows state the behaviour, and not the traits in
+ * operations.def, so that a wrong cell of that table fails here. */
+#include "leased/phases/phases.h"
+
+#include "tests/tap.h"
+
+#define MANIFEST                                                                      \
+	"{\"namespace\":\"shop\",\"volumes\":{\"data\":{}},\"services\":{\"web\":{"   \
+	"\"image\":\"w:2\",\"pre_deploy\":{\"command\":[\"/migrate\"]},\"mounts\":[{" \
+	"\"volume\":\"data\",\"target\":\"/d\"}]}}}"
+#define FILL "{\"volume\":\"data\",\"machine\":\"m1\",\"from\":\"m1\",\"generation\":1}"
+#define RELOCATION ",\"relocation\":{\"spread\":true}"
+#define CHANGE ",\"change\":{\"volumes\":[\"data\"]}"
+#define FILLS ",\"fills\":[" FILL "]"
+#define LINEAGE ",\"lineage\":{\"source\":\"live\",\"volumes\":[" FILL "]}"
+#define CAPTURE ",\"capture\":{\"volumes\":[\"data\"],\"name\":\"n\",\"yields\":true}"
+#define ALWAYS "running idle empty"
+#define AGAIN "run the command again"
+
+/* `pre_deploy` has the situations in which the command runs; NULL: the verb starts no service. */
+static const struct row {
+	const char *verb, *members, *pre_deploy, *facts, *repeat;
+} rows[] = {
+	{ "deploy", "", ALWAYS, "page", "deploy again" },
+	{ "promote", "", ALWAYS, "", "deploy again" },
+	{ "scale", "", "idle", "", "deploy again" },
+	{ "scale-scheduled", "", "idle", "", "deploy again" },
+	{ "remove", "", NULL, "", "deploy again" },
+	{ "takeover", "", ALWAYS, "", "deploy again" },
+	{ "rollback", "", ALWAYS, "page consent", "deploy again" },
+	{ "rollback", FILLS, ALWAYS, "page consent", AGAIN },
+	{ "restore", FILLS, "", "redeploys", AGAIN },
+	{ "sweep", "", NULL, "", "deploy again" },
+	{ "migrate", RELOCATION, "", "redeploys", AGAIN },
+	{ "drain", RELOCATION, "", "redeploys", AGAIN },
+	{ "rebalance", RELOCATION, "", "redeploys", AGAIN },
+	{ "heal", RELOCATION, "", "redeploys", AGAIN },
+	{ "restart", RELOCATION, "", "redeploys", AGAIN },
+	{ "volume-rm", CHANGE, NULL, "", AGAIN },
+	{ "volume-adopt", CHANGE, NULL, "adopts", AGAIN },
+	{ "volume-import", CHANGE, NULL, "adopts imports", AGAIN },
+	{ "snapshot", CAPTURE, NULL, "yields", AGAIN },
+	{ "branch", LINEAGE, "empty", "", AGAIN },
+	{ "branch", ",\"lineage\":{\"source\":\"live\"}", ALWAYS, "", AGAIN },
+	{ "offsite-restore", FILLS, "empty", "recovers", AGAIN },
+	{ "failover", ",\"failover\":{\"machines\":[\"m2\"]}", "empty", "recovers", AGAIN },
+	{ "unheard-of", "", ALWAYS, "", "deploy again" },
+};
+
+static void *decode(const struct codec_schema *schema, const char *text)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	void *object = NULL;
+
+	if (codec_parse(schema, text, strlen(text), CODEC_LENIENT, &object, &failure) < 0) {
+		printf("Bail out! cannot decode %s: %s\n", text, failure.message);
+		exit(1);
+	}
+	return object;
+}
+
+static char *now_text(_unused_ struct rollout *r)
+{
+	return xstrdup("2026-01-01T00:00:00.000Z");
+}
+
+DEFINE_CLEANUP(struct rollout, rollout_free);
+
+static struct rollout *rollout_of(const struct row *row)
+{
+	static const struct rollout_ops ops = { .now_text = now_text };
+	_cleanup_free_ char *text =
+		xasprintf("{\"deploy\":\"d2\",\"verb\":\"%s\",\"manifest\":" MANIFEST "%s}",
+			  row->verb, row->members);
+	_cleanup_(deploy_request_freep) struct deploy_request *request =
+		decode(&deploy_request_schema, text);
+
+	return rollout_new(&ops, NULL, "m1", request);
+}
+
+/* Gives the rollout a plan that starts one instance. The service has had an instance unless it
+ * is `idle`, and its volume has data unless it is `empty`. */
+static void plan(struct rollout *r, const char *situation)
+{
+	struct head_service *before = NULL;
+
+	r->base = decode(&head_schema, "{\"namespace\":\"shop\",\"revision\":3,\"services\":[{"
+				       "\"name\":\"web\"}]}");
+	before = &r->base->services[0];
+	if (!streq(situation, "idle"))
+		array_add(before->slots, before->n_slots)->instance = xstrdup("shop.web.0.d1");
+	r->plan = decode(&plan_schema,
+			 "{\"namespace\":\"shop\",\"revision\":3,\"slots\":[{\"service\":\"web\","
+			 "\"slot\":1,\"action\":\"start\",\"machine\":\"m1\"}],\"volumes\":[{"
+			 "\"name\":\"data\",\"machine\":\"m1\"}]}");
+	r->plan->volumes[0].new_ = streq(situation, "empty");
+	if (r->request->lineage && r->request->lineage->n_volumes && !streq(situation, "empty"))
+		r->plan->volumes[0].fill = decode(&fill_schema, FILL);
+}
+
+static void add_word(struct strbuf *words, bool holds, const char *word)
+{
+	if (holds)
+		strbuf_printf(words, "%s%s", words->size ? " " : "", word);
+}
+
+static void check(const struct row *row, const char *what, const char *got, const char *expected)
+{
+	_cleanup_free_ char *name = xasprintf("%s: %s", row->verb, what);
+
+	is(got ?: "", expected, name);
+}
+
+static void test_pre_deploy(const struct row *row)
+{
+	static const char *const situations[] = { "running", "idle", "empty" };
+	_cleanup_(strbuf_clear) struct strbuf words = STRBUF_INIT;
+
+	for (size_t i = 0; i < ARRAY_SIZE(situations); i++) {
+		_cleanup_(rollout_freep) struct rollout *r = rollout_of(row);
+
+		plan(r, situations[i]);
+		planning_take(r);
+		add_word(&words, r->n_runs > 0, situations[i]);
+	}
+	check(row, "pre_deploy", words.text, row->pre_deploy);
+}
+
+static void test_facts(const struct row *row)
+{
+	_cleanup_(rollout_freep) struct rollout *r = rollout_of(row);
+	_cleanup_(strbuf_clear) struct strbuf words = STRBUF_INIT;
+
+	plan(r, "empty");
+	add_word(&words, answers_may_be_waived(r), "page");
+	add_word(&words, planning_is_unconfirmed(r), "consent");
+	add_word(&words, rollout_redeploys(r), "redeploys");
+	add_word(&words, rollout_recovers(r), "recovers");
+	add_word(&words, change_adopts(r), "adopts");
+	add_word(&words, change_imports(r), "imports");
+	add_word(&words, request_yields(r->request), "yields");
+	check(row, "facts", words.text, row->facts);
+}
+
+static void test_repeat(const struct row *row)
+{
+	_cleanup_(rollout_freep) struct rollout *r = rollout_of(row);
+	_cleanup_free_ char *expected = xasprintf("wait, then %s", row->repeat);
+
+	rollout_failf(r, FAILURE_FAILED, "wait, then " NEXT_DEPLOY, "it is too early");
+	rollout_conclude(r);
+	check(row, "the step after a failure", r->record->failure->hint, expected);
+}
+
+int main(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		if (rows[i].pre_deploy)
+			test_pre_deploy(&rows[i]);
+		test_facts(&rows[i]);
+		test_repeat(&rows[i]);
+	}
+	return tap_done();
+}
