@@ -167,7 +167,7 @@ static void sweep(struct attaching *a)
 	const char *other = sweep_of(a->leased, a->deploy);
 	struct deploy_request request = {
 		.ns = a->record->ns,
-		.verb = (char *)"sweep",
+		.verb = (char *)VERB_SWEEP,
 		.operator_ = a->record->operator_,
 		.why = (char *)"resolve an unknown outcome",
 		.plan_seq = -1,

@@ -9,70 +9,6 @@
 #include "leased/sharing.h"
 
 #include "lib/daemon/health.h"
-#include "lib/model/namespace/takeover.h"
-
-static int check_manifest(const struct deploy_request *request, struct failure *failure)
-{
-	if (!request->manifest || !name_valid(request->manifest->ns))
-		return failure_set(
-			failure, FAILURE_INVALID, NULL,
-			"cannot deploy the manifest: its namespace is missing or invalid");
-	return manifest_recheck(request->manifest, failure);
-}
-
-static int check_namespace(const struct deploy_request *request, struct failure *failure)
-{
-	if (request->ns && name_valid(request->ns) && !request->manifest)
-		return 0;
-	return failure_set(failure, FAILURE_INVALID, NULL,
-			   "cannot execute the request: it must specify a namespace and must not "
-			   "contain a manifest");
-}
-
-static int check_relocation(const struct deploy_request *request, struct failure *failure)
-{
-	if (!request->relocation)
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "cannot execute the request: it does not specify what to move");
-	return check_namespace(request, failure);
-}
-
-static int check_branch(const struct deploy_request *request, struct failure *failure)
-{
-	if (!request->lineage ||
-	    (request->manifest && streq(request->lineage->source, request->manifest->ns)))
-		return failure_set(
-			failure, FAILURE_INVALID, NULL,
-			"cannot execute the request: it must name another namespace as its source");
-	return check_manifest(request, failure);
-}
-
-static int check_restore(const struct deploy_request *request, struct failure *failure)
-{
-	if (!request->n_fills)
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "cannot execute the request: it does not name a snapshot");
-	return check_namespace(request, failure);
-}
-
-static int check_failover(const struct deploy_request *request, struct failure *failure)
-{
-	if (!request->failover)
-		return failure_set(
-			failure, FAILURE_INVALID, NULL,
-			"cannot execute the request: it does not name the lost machines");
-	return check_manifest(request, failure);
-}
-
-/* The data of a backup is imported before its deploy, so a lineage has no volumes to copy. */
-static int check_recovery(const struct deploy_request *request, struct failure *failure)
-{
-	if (request->lineage && (request->lineage->n_volumes || request->n_fills))
-		return failure_set(
-			failure, FAILURE_INVALID, NULL,
-			"cannot execute the request: a restored branch copies no volume");
-	return request->lineage ? check_branch(request, failure) : check_manifest(request, failure);
-}
 
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
  * namespace. */
@@ -87,125 +23,23 @@ static void answer_record(struct bus_call *call, const struct deploy *record, co
 		bus_call_ok(call, &accepted);
 }
 
-/* `verb` is the verb to record; NULL keeps the verb of the request. */
-static void execute(struct leased *leased, struct bus_call *call, struct deploy_request *request,
-		    const char *verb,
-		    int (*check)(const struct deploy_request *request, struct failure *failure))
+/* Serves every subject of operations.def. */
+static void on_operation(struct bus_call *call, void *body, void *userdata)
 {
+	struct deploy_request *request = body;
+	struct leased *leased = userdata;
 	const struct deploy *record = execution_record(leased, request->deploy);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (check != check_relocation)
-		relocation_free(steal(request->relocation));
-	/* Other subjects need other permissions. */
-	if (!volume_is_verb(verb))
-		volume_change_free(steal(request->change));
-	if (check != captures_check)
-		capture_request_free(steal(request->capture));
-	if (check != check_branch && check != check_recovery)
-		lineage_free(steal(request->lineage));
-	if (check != check_manifest) {
-		strv_free(steal(request->pull));
-		takeover_free(steal(request->takeover));
-	}
-	if (check != check_recovery)
-		pairs_free(&request->references);
-	if (check != check_recovery && !request->takeover)
-		pairs_free(&request->hostnames);
-	if (request->takeover)
-		verb = VERB_TAKEOVER;
-	if (request->change && !streq(verb, VERB_VOLUME_IMPORT))
-		capture_free(steal(request->change->snapshot));
-	if (check != check_failover)
-		failover_terms_free(steal(request->failover));
-	while (check != check_restore && check != check_recovery && check != check_failover &&
-	       request->n_fills)
-		codec_clear(&fill_schema, &request->fills[--request->n_fills]);
-	if (check(request, &failure) < 0) {
+	if (admission_check(bus_call_subject(call), request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}
 	readers_add(leased, request->deploy, request_namespace(request), call);
-	if (record) {
+	if (record)
 		answer_record(call, record, request_namespace(request));
-		return;
-	}
-	if (verb) {
-		free(request->verb);
-		request->verb = xstrdup(verb);
-	}
-	attach_or_execute(leased, call, request);
-}
-
-static void on_deploy(struct bus_call *call, void *request, void *userdata)
-{
-	struct deploy_request *asked = request;
-
-	/* These verbs select what a rollout does, so they belong to their own subjects. */
-	char *reserved[] = { "rollback",    "sweep",	   VERB_RESTORE,  VERB_RECOVER,
-			     VERB_FAILOVER, VERB_SNAPSHOT, VERB_TAKEOVER, NULL };
-
-	execute(userdata, call, asked, strv_contains(reserved, asked->verb) ? "deploy" : NULL,
-		check_manifest);
-}
-
-static void on_rollback(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, "rollback", check_namespace);
-}
-
-static void on_migrate(struct bus_call *call, void *request, void *userdata)
-{
-	const struct relocation *relocation = ((struct deploy_request *)request)->relocation;
-
-	execute(userdata, call, request, relocation ? relocation_verb(relocation) : NULL,
-		check_relocation);
-}
-
-static void on_sweep(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, "sweep", check_namespace);
-}
-
-static void on_volume_rm(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_VOLUME_RM, change_check_removal);
-}
-
-static void on_volume_adopt(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_VOLUME_ADOPT, change_check_adoption);
-}
-
-static void on_volume_import(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_VOLUME_IMPORT, change_check_adoption);
-}
-
-static void on_volume_snapshot(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_SNAPSHOT, captures_check);
-}
-
-static void on_volume_restore(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request,
-		((struct deploy_request *)request)->to ? "rollback" : VERB_RESTORE, check_restore);
-}
-
-static void on_branch(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_BRANCH, check_branch);
-}
-
-static void on_recover(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_RECOVER, check_recovery);
-}
-
-static void on_failover(struct bus_call *call, void *request, void *userdata)
-{
-	execute(userdata, call, request, VERB_FAILOVER, check_failover);
+	else
+		attach_or_execute(leased, call, request);
 }
 
 static void on_attach(struct bus_call *call, void *request, void *userdata)
@@ -456,20 +290,20 @@ static const struct health_ops leased_health = { .check = check };
 int leased_serve(struct leased *leased)
 {
 	static const struct bus_endpoint verbs[] = {
-		{ SUBJECT_DEPLOY, on_deploy },
-		{ SUBJECT_ROLLBACK, on_rollback },
-		{ SUBJECT_SWEEP, on_sweep },
-		{ SUBJECT_MIGRATE, on_migrate },
+		{ SUBJECT_DEPLOY, on_operation },
+		{ SUBJECT_ROLLBACK, on_operation },
+		{ SUBJECT_SWEEP, on_operation },
+		{ SUBJECT_MIGRATE, on_operation },
 		{ SUBJECT_ATTACH, on_attach },
 		{ SUBJECT_COPY_ATTACH, on_attach },
-		{ SUBJECT_VOLUME_RM, on_volume_rm },
-		{ SUBJECT_VOLUME_ADOPT, on_volume_adopt },
-		{ SUBJECT_VOLUME_IMPORT, on_volume_import },
-		{ SUBJECT_VOLUME_SNAPSHOT, on_volume_snapshot },
-		{ SUBJECT_VOLUME_RESTORE, on_volume_restore },
-		{ SUBJECT_BRANCH, on_branch },
-		{ SUBJECT_RECOVER, on_recover },
-		{ SUBJECT_FAILOVER, on_failover },
+		{ SUBJECT_VOLUME_RM, on_operation },
+		{ SUBJECT_VOLUME_ADOPT, on_operation },
+		{ SUBJECT_VOLUME_IMPORT, on_operation },
+		{ SUBJECT_VOLUME_SNAPSHOT, on_operation },
+		{ SUBJECT_VOLUME_RESTORE, on_operation },
+		{ SUBJECT_BRANCH, on_operation },
+		{ SUBJECT_RECOVER, on_operation },
+		{ SUBJECT_FAILOVER, on_operation },
 		{ SUBJECT_CANCEL, on_cancel },
 		{ SUBJECT_YIELD, on_yield },
 		{ SUBJECT_RECORD_INDEX, indexer_serve },

@@ -190,7 +190,7 @@ static void restart_followers(struct execution *ended)
 	_cleanup_free_ char *why = xasprintf("follows deploy %s", record->deploy);
 	struct relocation relocation = { .slot = -1 };
 	struct deploy_request request = { .ns = record->ns,
-					  .verb = (char *)"restart",
+					  .verb = (char *)VERB_RESTART,
 					  .operator_ = record->operator_,
 					  .from = record->from,
 					  .why = why,

@@ -3,7 +3,7 @@
  */
 #include "routed/table.h"
 
-#include "lib/model/namespace/takeover.h"
+#include "lib/model/namespace/operations.h"
 
 static enum gateway_state state_of(const struct view *view, const struct member *self)
 {
@@ -43,7 +43,8 @@ void state_apply(struct table *table, const struct view *view, const char *machi
 	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
 		const struct head *head = ((const struct view_item *)i->value)->object;
 
-		table->taking_over |= head && head->open && streq(head->open->verb, VERB_TAKEOVER);
+		table->taking_over |=
+			head && head->open && operation_has(head->open->verb, TRAIT_TAKES_OVER);
 	}
 	if (trust)
 		table->trust = codec_copy(&route_trust_schema, trust->object);

@@ -3,6 +3,8 @@
  * output is not put into the store, which every operator can read. */
 #include "agentd/output/kept.h"
 
+#include "lib/model/namespace/operations.h"
+
 #define DESCRIPTION "log.json"
 #define REMOVALS "removals"
 #define JSON_MAX_BYTES (64U << 10)
@@ -253,7 +255,7 @@ bool kept_is_behind(const struct kept *kept, const struct agent_logs *request)
 static bool is_new_removal(const struct kept_removal *last, const struct head *head)
 {
 	return agent_logs_removal(head) > last->revision ||
-	       (!head->n_services && head->open && streq(head->open->verb, "remove") &&
+	       (!head->n_services && head->open && operation_has(head->open->verb, TRAIT_REMOVES) &&
 		head->open->epoch > last->first_epoch);
 }
 

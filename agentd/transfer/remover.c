@@ -3,6 +3,7 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 #include "lib/bus/head-decode.h"
+#include "lib/model/namespace/operations.h"
 
 struct remover {
 	LIST_ENTRY(remover) entry;
@@ -124,7 +125,7 @@ static void release_guard(const struct remover *remover, const struct head *head
 {
 	const struct volume_remove *copy = bus_call_request(remover->call);
 	const struct volume_order order = { .command.ns = copy->ns, .volume = copy->volume };
-	bool capturing = head && head->open && streq(head->open->verb, VERB_SNAPSHOT);
+	bool capturing = head && head->open && operation_has(head->open->verb, TRAIT_ONLY_COPIES);
 	int r;
 
 	if (copy->entry && ((uint64_t)copy->entry != sequence || capturing)) {

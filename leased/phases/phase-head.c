@@ -93,7 +93,7 @@ enum phase_result phase_load_start(struct rollout *r)
 		return read_history(r);
 	if (rollout_redeploys(r) || (r->request->capture && !r->base))
 		return load_committed(r);
-	if (!streq(r->request->verb, "rollback"))
+	if (!operation_has(r->request->verb, TRAIT_GOES_BACK))
 		return PHASE_DONE;
 	if (!r->base)
 		return rollout_failf(r, FAILURE_INVALID, NULL,
@@ -147,9 +147,9 @@ static int64_t find_epoch(const struct rollout *r, int64_t release)
 			continue;
 		for (size_t j = 0; j < head->n_earlier; j++)
 			if (head->earlier[j].release >= release &&
-			    volume_is_verb(head->earlier[j].verb))
+			    operation_has(head->earlier[j].verb, TRAIT_ONLY_VOLUMES))
 				return 0;
-		return volume_is_verb(head->verb) ? 0 : head->epoch;
+		return operation_has(head->verb, TRAIT_ONLY_VOLUMES) ? 0 : head->epoch;
 	}
 	return 0;
 }

@@ -30,7 +30,7 @@ static enum phase_result judge(struct rollout *r, const struct head *head)
 	const struct lineage *lineage = r->request->lineage;
 
 	if (head && head->open &&
-	    !(r->phase == PHASE_RECHECK && streq(head->open->verb, VERB_SNAPSHOT)))
+	    !(r->phase == PHASE_RECHECK && operation_has(head->open->verb, TRAIT_ONLY_COPIES)))
 		return refuse(r, FAILURE_LEASE_HELD,
 			      lease_next_step(head->open->verb, head->open->deploy),
 			      xasprintf("deploy %s of the source is open", head->open->deploy));

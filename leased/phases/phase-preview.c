@@ -140,7 +140,7 @@ static enum phase_result check_size(struct rollout *r)
 /* The machines delete the output of failed deploys when they see the opening entry of a removal. */
 static bool removes_output(const struct rollout *r)
 {
-	return streq(r->request->verb, "remove") && r->head && r->head->outcome;
+	return operation_has(r->request->verb, TRAIT_REMOVES) && r->head && r->head->outcome;
 }
 
 static enum phase_result check_plan(struct rollout *r)

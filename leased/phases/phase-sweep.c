@@ -65,7 +65,7 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		.image_data = listed && listed->image_data.count,
 		.retiring = listed && listed->retiring,
 	};
-	if (listed && listed->retiring && streq(r->request->verb, "sweep"))
+	if (listed && listed->retiring && operation_has(r->request->verb, TRAIT_ONLY_CLEANS))
 		rollout_note(r, "%s is finishing its work on machine %s, and is then removed",
 			     instance, machine);
 	for (size_t i = 0; listed && i < listed->image_data.count; i++)

@@ -13,7 +13,7 @@
 
 bool answers_may_be_waived(const struct rollout *r)
 {
-	return streq(r->request->verb, "deploy") || streq(r->request->verb, "rollback");
+	return operation_has(r->request->verb, TRAIT_NEW_CODE);
 }
 
 /* Returns the Host of a request to the port, or NULL if it gets no request. A guess is safe,

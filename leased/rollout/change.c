@@ -37,13 +37,12 @@ int change_check_adoption(const struct deploy_request *request, struct failure *
 
 bool change_imports(const struct rollout *r)
 {
-	return r->request->change && streq(r->request->verb, VERB_VOLUME_IMPORT);
+	return r->request->change && operation_has(r->request->verb, TRAIT_IMPORTS);
 }
 
 bool change_adopts(const struct rollout *r)
 {
-	return change_imports(r) ||
-	       (r->request->change && streq(r->request->verb, VERB_VOLUME_ADOPT));
+	return r->request->change && operation_has(r->request->verb, TRAIT_ADOPTS);
 }
 
 bool change_commits(const struct rollout *r)

@@ -328,7 +328,8 @@ static struct lineage *lineage_next(const struct rollout *rollout, const char *n
 
 	if (!request->lineage)
 		return base && base->lineage &&
-				       (!head_is_empty(base) || streq(request->verb, "rollback"))
+				       (!head_is_empty(base) ||
+					operation_has(request->verb, TRAIT_GOES_BACK))
 			       ? codec_copy(&lineage_schema, base->lineage)
 			       : NULL;
 	lineage = codec_copy(&lineage_schema, request->lineage);
@@ -349,7 +350,7 @@ static void add_origin(const struct rollout *rollout, struct head *head)
 	if (!base)
 		return;
 	head->first_revision = base->first_revision;
-	if (streq(rollout->request->verb, "rollback")) {
+	if (operation_has(rollout->request->verb, TRAIT_GOES_BACK)) {
 		if (!streq(rollout->release_branch, head_branch(head)))
 			head->former_branch = xstrdup(rollout->release_branch);
 		return;
@@ -364,12 +365,12 @@ static void add_origin(const struct rollout *rollout, struct head *head)
 static void add_restoration(const struct rollout *rollout, struct head *head)
 {
 	const struct head *base = rollout->base;
-	const bool restores = streq(rollout->request->verb, VERB_RECOVER);
+	const bool restores = operation_has(rollout->request->verb, TRAIT_FROM_BACKUP);
 	_cleanup_free_ char *opened = xasprintf("%llu", (unsigned long long)rollout->opened);
 
 	if (restores)
 		head->restored = xstrdup(rollout->request->backup);
-	if (base && (base->n_services || streq(rollout->request->verb, "rollback"))) {
+	if (base && (base->n_services || operation_has(rollout->request->verb, TRAIT_GOES_BACK))) {
 		if (!restores)
 			head->restored = xstrdup(base->restored);
 		head->held_jobs = strv_copy(base->held_jobs);
@@ -422,7 +423,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head->why = xstrdup(request->why);
 	head->note_hashes = xstrdup(request->note_hashes);
 	if (!head->note_hashes && rollout->base && rollout->manifest->n_services &&
-	    !streq(request->verb, "rollback"))
+	    !operation_has(request->verb, TRAIT_GOES_BACK))
 		head->note_hashes = xstrdup(rollout->base->note_hashes);
 	head->hash = manifest_hash(rollout->manifest);
 	manifest_features(rollout->manifest, &needs);

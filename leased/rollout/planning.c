@@ -105,22 +105,34 @@ static bool mounts_new_volume(const struct rollout *r, const struct service *ser
 	return false;
 }
 
+/* Whether a branch copies data, and all that the service mounts. */
+static bool has_copied_data(const struct rollout *r, const struct service *service)
+{
+	for (size_t i = 0; i < r->plan->n_volumes; i++)
+		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))
+			return false;
+	return r->request->lineage && r->request->lineage->n_volumes;
+}
+
 /* The pre_deploy of the committed revision has already run, also on the data that a branch copies
  * or that a backup has. */
 static bool has_run_before(const struct rollout *r, const struct service *service)
 {
-	const struct lineage *lineage = r->request->lineage;
 	const struct head_service *before = r->base ? head_service(r->base, service->name) : NULL;
 
-	/* The verb of a scheduled `scale` has a suffix. */
-	if (r->request->verb && str_starts(r->request->verb, VERB_SCALE))
+	switch (operation_of(r->request->verb)->pre_deploy) {
+	case PRE_DEPLOY_IF_IDLE:
 		return before && before->n_slots;
-	if (rollout_recovers(r))
+	case PRE_DEPLOY_IF_EMPTY:
 		return !mounts_new_volume(r, service);
-	for (size_t i = 0; lineage && i < r->plan->n_volumes; i++)
-		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))
-			return false;
-	return rollout_redeploys(r) || (lineage && lineage->n_volumes);
+	case PRE_DEPLOY_UNLESS_COPIED:
+		return has_copied_data(r, service);
+	case PRE_DEPLOY_NEVER:
+		return true;
+	case PRE_DEPLOY_ALWAYS:
+		break;
+	}
+	return false;
 }
 
 static void add_run(struct rollout *r, const struct candidate *c)
@@ -239,7 +251,7 @@ bool planning_is_unconfirmed(const struct rollout *r)
 	if (r->request->yes)
 		return false;
 	return r->plan->removes_all ||
-	       (streq(r->request->verb, "rollback") && plan_fresh_volume(r->plan));
+	       (operation_has(r->request->verb, TRAIT_GOES_BACK) && plan_fresh_volume(r->plan));
 }
 
 static enum phase_result refuse_unconfirmed(struct rollout *r)

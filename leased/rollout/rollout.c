@@ -10,12 +10,12 @@ const char *request_namespace(const struct deploy_request *request)
 
 bool rollout_redeploys(const struct rollout *r)
 {
-	return r->request->relocation || streq(r->request->verb, VERB_RESTORE);
+	return operation_has(r->request->verb, TRAIT_REDEPLOYS);
 }
 
 bool rollout_recovers(const struct rollout *r)
 {
-	return streq(r->request->verb, VERB_RECOVER) || r->request->failover;
+	return operation_has(r->request->verb, TRAIT_RECOVERS);
 }
 
 void rollout_note(struct rollout *r, const char *format, ...)
@@ -331,11 +331,9 @@ void rollout_supersede(struct rollout *r)
 static void adapt_hint(struct rollout *r)
 {
 	_cleanup_free_ char *hint = steal(r->failure.hint);
-	const bool is_other_verb = r->request->relocation || r->request->change ||
-				   r->request->capture || r->request->lineage ||
-				   r->request->n_fills || rollout_recovers(r);
 
-	r->failure.hint = is_other_verb ? older_hint_repeat(hint) : steal(hint);
+	r->failure.hint =
+		operation_next_step(r->request->n_fills ? VERB_RESTORE : r->request->verb, hint);
 }
 
 void rollout_conclude(struct rollout *r)

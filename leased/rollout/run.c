@@ -95,7 +95,7 @@ static bool lacks_writes_of(const struct head_volume *record, int64_t epoch)
  * for migrations may refuse the later schema, although the revision works with it. */
 static bool has_succeeded_before(const struct rollout *r)
 {
-	if (!streq(r->request->verb, "rollback") || plan_fresh_volume(r->plan))
+	if (!operation_has(r->request->verb, TRAIT_GOES_BACK) || plan_fresh_volume(r->plan))
 		return false;
 	for (size_t i = 0; i < r->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &r->plan->volumes[i];

@@ -3,6 +3,7 @@
 #define PLOYZ_LEASED_ROLLOUT_STATE_H
 
 #include "leased/rollout/requests.h"
+#include "lib/model/namespace/operations.h"
 #include "lib/ployz.h"
 
 /* --- limits; all in µs of the boot-time clock */

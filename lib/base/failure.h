@@ -80,8 +80,8 @@ struct failure {
 	char *machine; /* another machine that can serve the request, or NULL; owned */
 };
 
-/* In the hints and reasons of a deploy, leased replaces these words by NEXT_REPEAT if the command
- * is not `deploy`. Machines of other versions rely on them, so they never change. */
+/* In the hints and reasons of a deploy, operation_next_step() replaces these words if another
+ * command repeats the operation. */
 #define NEXT_DEPLOY "deploy again"
 #define NEXT_REPEAT "run the command again"
 /* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */

@@ -2,6 +2,7 @@
  * revision last read. */
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "lib/model/namespace/operations.h"
 #include "lib/store/bucket.h"
 #include "lib/store/lease.h"
 
@@ -221,7 +222,7 @@ static bool waits_for_sweep(struct held_lease *held, const struct lease *lease)
 {
 	_cleanup_free_ char *why = NULL;
 
-	if (!streq(lease->verb, "sweep"))
+	if (!operation_has(lease->verb, TRAIT_ONLY_CLEANS))
 		return false;
 	if (!held->sweep_usec) {
 		held->sweep_usec = boot_now_usec() + LEASE_SWEEP_USEC;

@@ -3,6 +3,7 @@
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/manifest/path.h"
+#include "lib/model/namespace/operations.h"
 #include "lib/model/rules/mounts.h"
 
 static const char *shared_with_any(const struct placing *placing, const struct manifest *manifest)
@@ -213,14 +214,15 @@ static bool is_branch_of(const struct head *head, const char *source)
 	if (!head || !strv_contains(sources, source))
 		return false;
 	return !head_is_empty(head) ||
-	       (head->open && (head->open->sources || streq(head->open->verb, "rollback")));
+	       (head->open &&
+		(head->open->sources || operation_has(head->open->verb, TRAIT_GOES_BACK)));
 }
 
 /* The manifest of an open deploy is not known. Each deploy is planned after it was opened, so of
  * two that add one path, at least one sees the other. */
 static bool may_add_paths(const struct head *head)
 {
-	return head->open && !streq(head->open->verb, VERB_SNAPSHOT);
+	return head->open && !operation_has(head->open->verb, TRAIT_ONLY_COPIES);
 }
 
 static char *key_of(const struct service *service, const struct mount *mount)

@@ -152,15 +152,6 @@ struct capture_request {
 };
 DEFINE_MODEL(capture_request);
 
-#define VERB_BRANCH "branch"
-#define VERB_RECOVER "offsite-restore"
-#define VERB_RESTORE "restore"
-#define VERB_FAILOVER "failover"
-#define VERB_SCALE "scale"
-/* No operator has seen such a revision, so a rollback does not count it. */
-#define VERB_SCHEDULED_SCALE VERB_SCALE "-scheduled"
-#define VERB_SNAPSHOT "snapshot"
-
 /* leased.deploy, and every other request that starts a rollout */
 struct deploy_request {
 	/* Id chosen by the client; repeating a request with the same id does not start a second
@@ -168,7 +159,7 @@ struct deploy_request {
 	char *deploy;
 	char *ns; /* set for rollback and sweep; a deploy uses the namespace of its manifest */
 	struct manifest *manifest; /* deploy only */
-	char *verb;		   /* deploy, remove, rollback, sweep */
+	char *verb;		   /* see operations.def */
 	char *operator_;
 	char *from;
 	char *why;
@@ -194,10 +185,6 @@ struct deploy_request {
 	struct takeover *takeover;	 /* deploy only */
 };
 DEFINE_MODEL(deploy_request);
-static inline bool request_yields(const struct deploy_request *request)
-{
-	return request->capture && request->capture->yields;
-}
 struct deploy_accepted {
 	char *deploy;
 	struct deploy *record; /* the deploy's record */

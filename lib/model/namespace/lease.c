@@ -2,7 +2,7 @@
 #include "lib/model/namespace/lease.h"
 
 #include "lib/base/str.h"
-#include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/operations.h"
 
 const char *const lease_state_names[] = { [LEASE_FREE] = "free", [LEASE_HELD] = "held", NULL };
 
@@ -94,7 +94,7 @@ enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 
 char *lease_next_step(const char *verb, const char *deploy)
 {
-	if (streq(verb, VERB_SNAPSHOT))
+	if (operation_has(verb, TRAIT_ONLY_COPIES))
 		return xasprintf(
 			"run `ployzctl deploy cancel %s` to cancel that copy, or `ployzctl "
 			"deploy attach %s` to wait for its end, then " NEXT_REPEAT,
@@ -108,7 +108,7 @@ static char *refusal_hint(const struct lease *lease)
 	if (!lease->deploy)
 		return xasprintf("wait until it is released, or run `ployzctl lease break %s`",
 				 lease->ns);
-	if (streq(lease->verb, VERB_SNAPSHOT))
+	if (operation_has(lease->verb, TRAIT_ONLY_COPIES))
 		return lease_next_step(lease->verb, lease->deploy);
 	return xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), or run "
 			 "`ployzctl lease break %s`",

@@ -4,6 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/model/manifest/route-key.h"
 #include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/operations.h"
 
 static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, slot, CODEC_INT, .flags = CODEC_REQUIRED,
@@ -250,19 +251,11 @@ struct head_revision head_own_revision(const struct head *head)
 				       .branch = (char *)head_branch(head) };
 }
 
-/* A schedule can commit any number of these, and none has a manifest that an operator would
- * miss. */
-static bool is_routine(const struct head_revision *revision)
-{
-	return streq(revision->verb, "restart") || streq(revision->verb, "heal") ||
-	       streq(revision->verb, VERB_SCHEDULED_SCALE);
-}
-
 static void forget_one(struct head *head)
 {
 	size_t at = 0;
 
-	while (at < head->n_earlier && !is_routine(&head->earlier[at]))
+	while (at < head->n_earlier && !operation_has(head->earlier[at].verb, TRAIT_ROUTINE))
 		at++;
 	if (at == head->n_earlier)
 		at = 0;

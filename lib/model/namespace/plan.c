@@ -345,23 +345,6 @@ bool relocation_restarts(const struct relocation *relocation, const char *servic
 	return relocation && strv_contains(relocation->restart, service);
 }
 
-const char *relocation_verb(const struct relocation *relocation)
-{
-	if (relocation->restart)
-		return "restart";
-	if (relocation->service)
-		return "migrate";
-	if (relocation->heal)
-		return "heal";
-	return relocation->from ? "drain" : "rebalance";
-}
-
-bool relocation_is_verb(const char *verb)
-{
-	return streq(verb, "migrate") || streq(verb, "drain") || streq(verb, "rebalance") ||
-	       streq(verb, "restart") || streq(verb, "heal");
-}
-
 static const struct codec_field failover_terms_fields[] = {
 	FIELD(struct failover_terms, machines, CODEC_STRV, .flags = CODEC_REQUIRED,
 	      .note = "the lost ones; the data in the VOLUMEs of images there is given up"),

@@ -225,10 +225,6 @@ struct relocation {
 DEFINE_MODEL(relocation);
 /* Accepts a NULL relocation. */
 bool relocation_restarts(const struct relocation *relocation, const char *service);
-/* Returns the verb of the deploy: migrate, drain, heal, rebalance or restart. */
-const char *relocation_verb(const struct relocation *relocation);
-/* Whether a revision with this verb has the manifest and the images of the one before it. */
-bool relocation_is_verb(const char *verb);
 /* What the operator of a failover has agreed to. */
 struct failover_terms {
 	char **machines;      /* the data in the VOLUMEs of their instances' images is given up */

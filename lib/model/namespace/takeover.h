@@ -4,7 +4,6 @@
 
 #include "lib/model/namespace/agent.h"
 
-#define VERB_TAKEOVER "takeover"
 #define TAKEOVER_ANONYMOUS "anon-" /* begins the name of a volume that no file declares */
 
 struct original {

@@ -349,12 +349,6 @@ const struct volume_copy *volume_listed_find(const struct volume_listed *listed,
 	return NULL;
 }
 
-bool volume_is_verb(const char *verb)
-{
-	return streq(verb, VERB_VOLUME_RM) || streq(verb, VERB_VOLUME_ADOPT) ||
-	       streq(verb, VERB_VOLUME_IMPORT);
-}
-
 bool volume_copy_is_complete(const struct volume_copy *copy)
 {
 	return copy && !copy->absent && copy->state != COPY_RECEIVING;

@@ -5,12 +5,6 @@
 #include "lib/model/namespace/agent.h"
 #include "lib/model/namespace/namespace.h"
 
-/* The verbs of the revisions that change only the records of volumes. */
-#define VERB_VOLUME_RM "volume-rm"
-#define VERB_VOLUME_ADOPT "volume-adopt"
-#define VERB_VOLUME_IMPORT "volume-import"
-bool volume_is_verb(const char *verb);
-
 #define NEXT_POOL                                                                                 \
 	"on that machine, set `btrfs-pool` in ployz.conf to a directory on a mounted btrfs, and " \
 	"restart agentd"

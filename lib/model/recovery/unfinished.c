@@ -3,6 +3,7 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
+#include "lib/model/namespace/operations.h"
 
 static const struct codec_field unfinished_restore_fields[] = {
 	FIELD_KEY(struct unfinished_restore, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -71,9 +72,9 @@ static bool has_restored(const struct head *head, const struct unfinished_restor
 {
 	for (size_t i = 0; i < head->n_earlier; i++)
 		if (may_be_own(restore, head->earlier[i].revision) &&
-		    streq(head->earlier[i].verb, VERB_RECOVER))
+		    operation_has(head->earlier[i].verb, TRAIT_FROM_BACKUP))
 			return true;
-	if (may_be_own(restore, head->revision) && streq(head->verb, VERB_RECOVER))
+	if (may_be_own(restore, head->revision) && operation_has(head->verb, TRAIT_FROM_BACKUP))
 		return true;
 	return head->revision - HEAD_EARLIER_MAX > restore->revision &&
 	       restore->overtaken - 1 != restore->revision;

@@ -28,12 +28,3 @@ const char *older_reason_hint(const char *reason)
 		last = at;
 	return last && strstr(last, " deploy again") ? last + strlen("; ") : NULL;
 }
-
-char *older_hint_repeat(const char *hint)
-{
-	const char *at = hint ? strstr(hint, NEXT_DEPLOY) : NULL;
-
-	if (!at)
-		return xstrdup(hint);
-	return xasprintf("%.*s" NEXT_REPEAT "%s", (int)(at - hint), hint, at + strlen(NEXT_DEPLOY));
-}

@@ -8,9 +8,5 @@
 bool instance_has_cause(const struct instance *instance, const char *cause);
 /* Returns the next step (borrowed) at the end of a reason that came without a hint, or NULL. */
 const char *older_reason_hint(const char *reason);
-/* Returns a copy of the hint (may be NULL) with NEXT_REPEAT in place of NEXT_DEPLOY. These words
- * serve as a placeholder, because a released agentd sends them and a released leased expects them.
- */
-char *older_hint_repeat(const char *hint);
 
 #endif

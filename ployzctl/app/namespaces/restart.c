@@ -71,8 +71,7 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 
 	filling->task = (struct deploy_task){
 		.ctl = ctl,
-		.verb = ctl->schedule && streq(ctl->verb->name, VERB_SCALE) ? VERB_SCHEDULED_SCALE
-									    : ctl->verb->name,
+		.verb = ctl->schedule ? VERB_SCHEDULED_SCALE : VERB_SCALE,
 		.subject = SUBJECT_DEPLOY,
 		.approved = true,
 		.replan = waiting,
@@ -124,6 +123,7 @@ static int run(struct ployzctl *ctl, char **words, unsigned forms, change_fn cha
 static int restart(struct redeploy *redeploy, struct service *service, _unused_ const char *word,
 		   _unused_ const struct target *target)
 {
+	redeploy->filling.task.verb = VERB_RESTART;
 	redeploy->filling.task.subject = SUBJECT_MIGRATE;
 	redeploy->filling.task.relocation = &redeploy->relocation;
 	strv_push_unique(&redeploy->relocation.restart, xstrdup(service->name));

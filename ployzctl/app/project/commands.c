@@ -345,7 +345,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	struct waiting waiting = { 0 };
 	_cleanup_(deploy_task_clear) struct deploy_task task = {
 		.ctl = ctl,
-		.verb = "deploy",
+		.verb = VERB_DEPLOY,
 		.subject = SUBJECT_DEPLOY,
 		.approved = options->plan_seq >= 0,
 		.plan_seq = options->plan_seq,

@@ -50,7 +50,7 @@ void filling_add(struct filling *filling, const struct inventory_item *snapshot,
 		.driver = snapshot->copy->driver,
 		.snapshot = xstrdup(snapshot->copy->capture->name),
 		.chosen = chosen,
-		.temporary = streq(filling->task.verb, VERB_RECOVER),
+		.temporary = operation_has(filling->task.verb, TRAIT_FROM_BACKUP),
 	};
 }
 

@@ -33,7 +33,6 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 	_cleanup_(strv_freep) char **lines = tree_refusals(plan, task->source);
 	const char *first = lines ? lines[0] : "";
 	char *const *others = lines ? lines + 1 : NULL;
-	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
 	if (task->relocation && plan->n_refusals &&
 	    (plan->refusals[0].complete || older_text_is_complete(&plan->refusals[0])))
@@ -42,10 +41,9 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 		return session_refuse_details(FAILURE_REFUSED, NULL, others,
 					      "cannot migrate %s/%s: %s", plan->ns,
 					      task->relocation->service, first);
-	if (task->lineage || task->failover || streq(verb, "promote") || streq(verb, VERB_RECOVER))
-		verb = "deploy";
 	return session_refuse_details(plan_failure_code(plan), NULL, others,
-				      "cannot %s namespace %s: %s", verb, plan->ns, first);
+				      "cannot %s namespace %s: %s",
+				      operation_of(task->verb)->action, plan->ns, first);
 }
 
 static void drop_warnings(struct plan *plan, enum warning_kind kind)
@@ -93,7 +91,7 @@ int deploy_task_plan(struct deploy_task *task)
 		return await_report(ctl, &failure);
 	if (plan_request(ctl, &request, &task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
-	if (!task->plan->head && streq(task->verb, "remove"))
+	if (!task->plan->head && operation_has(task->verb, TRAIT_REMOVES))
 		return namespace_report(task->plan->ns);
 	if (task->resets_env)
 		drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);

@@ -10,6 +10,8 @@
 #include "ployzctl/client/workload/workload.h"
 #include "ployzctl/core/core.h"
 
+#include "lib/model/namespace/operations.h"
+
 struct policy;
 
 #define HELP_NO_PORT_CHECK "accept new instances that do not answer where the old ones do"

@@ -36,7 +36,8 @@ static void name_unrestarted(const char *ns, char *const *services)
 static int code_of(const struct follow_chain *chain, int exit_code, const struct deploy *record)
 {
 	if (exit_code != EXIT_CLEANUP_PENDING || !record ||
-	    !streq(chain->record->verb, VERB_FAILOVER) || !outcome_awaits(record, chain->absent))
+	    !operation_has(chain->record->verb, TRAIT_LEAVES_LOST) ||
+	    !outcome_awaits(record, chain->absent))
 		return exit_code;
 	return strv_count(record->unserved) ? EXIT_NO : EXIT_DONE;
 }
@@ -101,7 +102,7 @@ static void submit_restart(struct follow_chain *chain)
 	struct relocation relocation = { .slot = -1, .restart = chain->followers.current };
 	const struct deploy_request request = { .deploy = id,
 						.ns = chain->record->ns,
-						.verb = (char *)"restart",
+						.verb = (char *)VERB_RESTART,
 						.from = (char *)chain->ctl->machine,
 						.why = why,
 						.plan_seq = -1,

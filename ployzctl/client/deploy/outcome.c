@@ -132,10 +132,10 @@ static void report_done(FILE *to, const struct deploy *record, bool brief)
 	_cleanup_free_ char *time = duration_of(record);
 	const char *note = record->n_phases ? record->phases[record->n_phases - 1].note : NULL;
 
-	if (streq(record->verb, "sweep"))
+	if (operation_has(record->verb, TRAIT_ONLY_CLEANS))
 		terminal_line(to, "sweep %s of namespace %s: %s", record->deploy, record->ns,
 			      note ? note : "done");
-	else if (streq(record->verb, VERB_SNAPSHOT))
+	else if (operation_has(record->verb, TRAIT_ONLY_COPIES))
 		terminal_line(to, "%s %s of namespace %s: %s in %s", outcome_noun(to, record->verb),
 			      record->deploy, record->ns, note ? note : "done", time);
 	else if (!record->revision || !record->changed)
@@ -151,7 +151,8 @@ static void report_done(FILE *to, const struct deploy *record, bool brief)
 			"%s",
 			record->deploy, record->ns, (long long)record->revision,
 			(long long)record->sequence, time);
-	if (note && record->phase == DEPLOY_DONE && record->changed && volume_is_verb(record->verb))
+	if (note && record->phase == DEPLOY_DONE && record->changed &&
+	    operation_has(record->verb, TRAIT_ONLY_VOLUMES))
 		terminal_line(to, "%s", note);
 }
 
@@ -224,7 +225,7 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
 
 const char *outcome_noun(FILE *to, const char *verb)
 {
-	return streq(verb, VERB_SNAPSHOT) && fit_is_screen(to) ? "copy" : "deploy";
+	return operation_has(verb, TRAIT_ONLY_COPIES) && fit_is_screen(to) ? "copy" : "deploy";
 }
 
 void ns_note_volumes(const struct head *head)

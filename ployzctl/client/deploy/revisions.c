@@ -23,10 +23,7 @@ static void add_row(struct revision_list *list, const struct head_revision *revi
 	row->number = revision->revision;
 	row->release = revision->release;
 	row->deploy = xstrdup(revision->deploy);
-	row->relocated = relocation_is_verb(revision->verb) || volume_is_verb(revision->verb) ||
-			 streq(revision->verb, VERB_RESTORE) ||
-			 streq(revision->verb, VERB_FAILOVER) ||
-			 streq(revision->verb, VERB_SCHEDULED_SCALE);
+	row->relocated = !operation_has(revision->verb, TRAIT_COUNTS);
 }
 
 void revision_list_add(struct revision_list *list, const struct head *head)

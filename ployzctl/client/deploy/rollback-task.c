@@ -42,7 +42,7 @@ int rollback_prepare(struct deploy_task *task, const char *ns, const struct revi
 			      task->ctl->options.dry_run ? "would roll back" : "rolling back",
 			      (long long)revision->number,
 			      revision->deploy ? revision->deploy : "-");
-	task->verb = "rollback";
+	task->verb = VERB_ROLLBACK;
 	task->subject = SUBJECT_ROLLBACK;
 	task->manifest = revision->content->manifest;
 	task->digests = &revision->content->digests;

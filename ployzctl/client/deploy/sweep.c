@@ -7,7 +7,7 @@ int sweep_run(struct ployzctl *ctl, char *ns, bool shared)
 	const struct deploy_request request = {
 		.deploy = deploy,
 		.ns = ns,
-		.verb = (char *)"sweep",
+		.verb = (char *)VERB_SWEEP,
 		.from = (char *)ctl->machine,
 		.plan_seq = -1,
 	};

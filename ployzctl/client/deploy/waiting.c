@@ -35,7 +35,7 @@ static void name_holder(const struct ployzctl *ctl, struct waiting *waiting,
 		      "machine %s",
 		      limit, lease->ns, lease->operator_ ?: "an unnamed operator",
 		      lease->verb ?: "deploy", lease->deploy ?: "-", lease->machine ?: "unknown");
-	if (lease->deploy && streq(lease->verb, VERB_SNAPSHOT))
+	if (lease->deploy && operation_has(lease->verb, TRAIT_ONLY_COPIES))
 		terminal_line(stderr, "to cancel that copy, run `ployzctl deploy cancel %s`",
 			      lease->deploy);
 }

@@ -1,6 +1,8 @@
 /* Finds the deploys that have stopped, or have left work undone (pure). */
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
+#include "lib/model/namespace/operations.h"
+
 /* How long a deploy may keep an instance stopped before that is worth an alert. */
 #define STOPPED_USEC (300 * 1000000ULL)
 
@@ -215,7 +217,7 @@ static bool is_restarting(const struct status *status, const struct head *head)
 {
 	const struct deploy *record = record_of(status, head->deploy);
 
-	return (head->open && streq(head->open->verb, "restart")) ||
+	return (head->open && operation_has(head->open->verb, TRAIT_RESTARTS)) ||
 	       (record && !deploy_phase_is_end((enum deploy_phase)record->phase));
 }
 

@@ -3,6 +3,7 @@
 #include "ployzctl/client/diagnosis/figures.h"
 
 #include "lib/model/rules/crash-loop.h"
+#include "lib/model/namespace/operations.h"
 #include "lib/model/rules/fallback.h"
 
 /* A gateway holds requests this long while a deploy replaces the instances. */
@@ -232,7 +233,9 @@ static struct next_step errors_step(const struct site *site, const struct route_
 
 		strbuf_printf(&step, "; if the service is overloaded, %s", scale);
 	}
-	if (streq(head->verb, "deploy") && head->revision > MAX2(head->first_revision, 1) &&
+	if (operation_has(head->verb, TRAIT_NEW_CODE) &&
+	    !operation_has(head->verb, TRAIT_GOES_BACK) &&
+	    head->revision > MAX2(head->first_revision, 1) &&
 	    status_age_usec(site->status, head->at) < NEW_RELEASE_USEC)
 		strbuf_printf(&step,
 			      "; if the new revision %lld is at fault, run `ployzctl rollback %s`",

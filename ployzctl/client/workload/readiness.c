@@ -1,5 +1,6 @@
 /* Compares what the manifests ask for with what the machines run, and describes each readiness
  * problem and its next step (pure). */
+#include "lib/model/namespace/operations.h"
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/crash-loop.h"
 #include "lib/model/rules/domain.h"
@@ -559,7 +560,8 @@ static bool is_emptier(const struct service_case *s, const char *to, const char 
 
 static void check_healed(const struct service_case *s, struct problem_list *notes)
 {
-	if (!streq(s->head->verb, "heal") || !s->spec || !readiness_is_healable(s->spec))
+	if (!operation_has(s->head->verb, TRAIT_UNBALANCES) || !s->spec ||
+	    !readiness_is_healable(s->spec))
 		return;
 	for (size_t i = 0; i < s->service->n_slots; i++)
 		for (size_t j = 0; j < s->workload->n_responses; j++) {

@@ -269,7 +269,8 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		return;
 	if (!has_work(&drain->relocation, head)) {
 		end(job, NULL);
-	} else if (head->open && streq(head->open->verb, drain->verb) && job->may_attach) {
+	} else if (head->open && operation_is_same(head->open->verb, drain->verb) &&
+		   job->may_attach) {
 		job->may_attach = false;
 		job->deploy = xstrdup(head->open->deploy);
 		watch(job, NULL);

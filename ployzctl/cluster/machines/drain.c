@@ -257,7 +257,7 @@ static int after_mark(struct ployzctl *ctl, const char *name, const struct membe
 	_cleanup_free_ char *subject = xasprintf("%s %s", member ? "machine" : "region", name);
 	_cleanup_(drain_clear) struct drain drain = {
 		.ctl = ctl,
-		.verb = "drain",
+		.verb = VERB_DRAIN,
 		.why = ctl->options.why,
 		.command = xasprintf("ployzctl %s %s%s%s", member ? "machine drain" : "region set",
 				     name, member ? "" : " draining", options->all ? " --all" : ""),

@@ -46,7 +46,7 @@ static int run(struct ployzctl *ctl, const char *ns, bool dry_run)
 {
 	_cleanup_(drain_clear) struct drain drain = {
 		.ctl = ctl,
-		.verb = "rebalance",
+		.verb = VERB_REBALANCE,
 		.command = xasprintf("ployzctl rebalance%s%s", ns ? " " : "", ns ? ns : ""),
 		.relocation = { .slot = -1, .spread = true },
 	};

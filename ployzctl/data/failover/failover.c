@@ -61,7 +61,7 @@ static int await_earlier(struct ployzctl *ctl)
 		const struct head *head = snapshot->heads[i].head;
 		struct waiting waiting = { 0 };
 
-		if (head->open && streq(head->open->verb, VERB_FAILOVER) &&
+		if (head->open && operation_has(head->open->verb, TRAIT_LEAVES_LOST) &&
 		    waiting_await(ctl, &waiting, head->ns) < 0)
 			return await_report(ctl, NULL);
 	}

@@ -50,7 +50,7 @@ static int check_removed(struct branch_values *b)
 {
 	const struct secret *removed = reader_secret(&b->target, SECRET_BRANCH_ENV);
 	_cleanup_free_ char *hint =
-		streq(b->target.ctl->verb->name, VERB_BRANCH)
+		streq(b->target.ctl->verb->name, "branch")
 			? xstrdup("add --env-file FILE again, or --reset-env to use the values of "
 				  "the source")
 			: xasprintf("run `ployzctl secret set %s/" SECRET_BRANCH_ENV

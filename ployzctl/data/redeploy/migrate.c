@@ -71,7 +71,7 @@ static int move(struct migration *migration, const struct release *release)
 	struct ployzctl *ctl = migration->ctl;
 	_cleanup_(deploy_task_clear) struct deploy_task task = {
 		.ctl = ctl,
-		.verb = "migrate",
+		.verb = VERB_MIGRATE,
 		.subject = SUBJECT_MIGRATE,
 		.manifest = release->manifest,
 		.digests = &release->digests,

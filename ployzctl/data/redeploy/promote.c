@@ -33,7 +33,7 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 	_cleanup_free_ char *what = xasprintf("promote %s to %s", ns, source);
 	_cleanup_(filling_clear) struct filling filling = {
 		.task = { .ctl = ctl,
-			  .verb = "promote",
+			  .verb = VERB_PROMOTE,
 			  .subject = SUBJECT_DEPLOY,
 			  .replan = waiting },
 	};

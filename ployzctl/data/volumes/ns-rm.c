@@ -23,7 +23,7 @@ static int remove_services(struct ployzctl *ctl, char *ns)
 	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
 	struct manifest nothing = { .ns = ns };
 	_cleanup_(deploy_task_clear) struct deploy_task task = {
-		.ctl = ctl, .verb = "remove", .subject = SUBJECT_DEPLOY, .manifest = &nothing
+		.ctl = ctl, .verb = VERB_REMOVE, .subject = SUBJECT_DEPLOY, .manifest = &nothing
 	};
 	_cleanup_free_ struct stream_entry *entry = NULL;
 	_cleanup_(head_freep) struct head *head = NULL; /* the removal changes no volume in it */
@@ -45,7 +45,7 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 {
 	struct manifest nothing = { .ns = ns };
 	struct deploy_request request = { .manifest = &nothing,
-					  .verb = (char *)"remove",
+					  .verb = (char *)VERB_REMOVE,
 					  .why = deletion->ctl->options.why,
 					  .yes = true,
 					  .plan_seq = deletion->sequence };

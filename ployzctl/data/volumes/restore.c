@@ -368,7 +368,7 @@ int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 	if (!capture || !task->n_fills)
 		return refuse_without_snapshot(&restore, revision);
 	name_earlier(&restore, capture->revision, capture->name);
-	task->verb = "rollback";
+	task->verb = VERB_ROLLBACK;
 	task->manifest = release->manifest;
 	task->digests = &release->digests;
 	task->to = revision->number;

@@ -170,7 +170,7 @@ static int check_idle(struct stock *stock)
 		return code;
 	if (stock->ctl->ended)
 		return await_report(stock->ctl, NULL);
-	if (streq(needs->open->verb, VERB_SNAPSHOT))
+	if (operation_has(needs->open->verb, TRAIT_ONLY_COPIES))
 		hint = lease_next_step(needs->open->verb, needs->open->deploy);
 	else
 		hint = xasprintf(

@@ -668,6 +668,8 @@ char *script_run(const struct script_options *options, const char *text)
 		request.manifest = decode(&s, &manifest_schema, options->manifest);
 	if (options->relocation)
 		request.relocation = decode(&s, &relocation_schema, options->relocation);
+	if (request.relocation && !options->verb)
+		request.verb = (char *)relocation_verb(request.relocation);
 	if (options->takeover)
 		request.takeover = decode(&s, &takeover_schema, options->takeover);
 	s.members = strv_split("m1 m2", " ");

@@ -536,7 +536,7 @@ static const struct recovery_row {
 	{ "a restore", "recover", PINNED, NULL, true },
 	{ "a restore as a branch of a namespace that is gone", "recover",
 	  PINNED ",'lineage':{'source':'old','revision':4}", NULL, true },
-	{ "a deploy that claims to be one", "deploy", PINNED ",'verb':'" VERB_RECOVER "'", NULL,
+	{ "a deploy that claims to be one", "deploy", PINNED ",'verb':'offsite-restore'", NULL,
 	  false },
 	{ "a restored branch of itself", "recover", ",'lineage':{'source':'shop'}",
 	  "must name another namespace", false },

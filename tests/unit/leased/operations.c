@@ -44,7 +44,7 @@ static const struct row {
 	{ "branch", ",\"lineage\":{\"source\":\"live\"}", ALWAYS, "", AGAIN },
 	{ "offsite-restore", FILLS, "empty", "recovers", AGAIN },
 	{ "failover", ",\"failover\":{\"machines\":[\"m2\"]}", "empty", "recovers", AGAIN },
-	{ "unheard-of", "", ALWAYS, "", "deploy again" },
+	{ "unheard-of", "", ALWAYS, "page", "deploy again" },
 };
 
 static void *decode(const struct codec_schema *schema, const char *text)

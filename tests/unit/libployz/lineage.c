@@ -4,6 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/model/namespace/deploy.h"
 #include "lib/model/namespace/namespace.h"
+#include "lib/model/namespace/operations.h"
 #include "tests/tap.h"
 
 #define SERVICES(ns, db, web)                                                                     \

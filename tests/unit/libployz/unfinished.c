@@ -4,7 +4,7 @@
 #include "lib/ployz.h"
 #include "tests/lib/parsed.h"
 
-#define RESTORE "'verb':'" VERB_RECOVER "'"
+#define RESTORE "'verb':'offsite-restore'"
 #define DATA(generation) "'volumes':[{'name':'data','machine':'m1','generation':" #generation "}]"
 
 /* The restore of backup `b` began at revision 4, and at generation 2 of the volume. */

@@ -2,6 +2,8 @@
  * follows the volume of another service. */
 #include "tests/lib/move-rows.h"
 
+#include "lib/model/namespace/operations.h"
+
 #define BIND(path) ",'mounts':[{'bind':'" path "','target':'/d'}]"
 #define READS(path) ",'mounts':[{'bind':'" path "','target':'/d','readonly':true}]"
 #define DB(more) SHOP(SERVICE("db", more), "")

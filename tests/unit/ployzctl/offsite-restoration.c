@@ -56,7 +56,7 @@ static void set_up(const struct words *options, const char *items)
 	scene_parse(&fixture.scene, items);
 	head->n_services = !word(options, "bare");
 	head->restored = word(options, "restored");
-	head->verb = word(options, "verb") ?: VERB_RECOVER;
+	head->verb = word(options, "verb") ?: (char *)VERB_RECOVER;
 }
 
 /* --- what is overwritten */

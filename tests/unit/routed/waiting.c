@@ -16,9 +16,9 @@ static const struct row {
 	{ "it waits without a route", "", "", false, true },
 	{ "it takes the port for a route", SITE, "", false, false },
 	{ "also during a deploy", SITE, OPEN("deploy"), false, false },
-	{ "but not during a takeover, whose project may need it again", SITE, OPEN(VERB_TAKEOVER),
+	{ "but not during a takeover, whose project may need it again", SITE, OPEN("takeover"),
 	  false, true },
-	{ "a takeover does not close a port", SITE, OPEN(VERB_TAKEOVER), true, false },
+	{ "a takeover does not close a port", SITE, OPEN("takeover"), true, false },
 };
 
 static void try_row(const struct row *row)

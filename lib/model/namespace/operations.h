@@ -1,0 +1,84 @@
+/* Looks up what each verb of a rollout does, in the table of operations.def (pure). */
+#ifndef PLOYZ_MODEL_OPERATIONS_H
+#define PLOYZ_MODEL_OPERATIONS_H
+
+#include "lib/model/namespace/deploy.h"
+
+enum trait {
+	/* It may bring other images or settings, so the new instances must serve the page that the
+	 * old ones serve. Its command has the option --no-port-check. */
+	TRAIT_NEW_CODE = 1 << 0,
+	/* `rollback` undoes its revision. It skips the others, which an operator has not seen or
+	 * which keep the manifest and the images. */
+	TRAIT_COUNTS = 1 << 1,
+	/* A full history drops its revisions first, because a schedule can commit any number. */
+	TRAIT_ROUTINE = 1 << 2,
+	/* It commits nothing and changes no data, so an operator can cancel it without harm. */
+	TRAIT_ONLY_COPIES = 1 << 3,
+	/* If its request permits that, it ends when another change needs the namespace. */
+	TRAIT_YIELDS = 1 << 4,
+
+	/* The origin of its manifest, unless that is new: */
+	TRAIT_GOES_BACK = 1 << 5,   /* an earlier revision, which leased reads from the store */
+	TRAIT_REDEPLOYS = 1 << 6,   /* the committed revision, likewise */
+	TRAIT_RECOVERS = 1 << 7,    /* one that has run before, which the client sends */
+	TRAIT_FROM_BACKUP = 1 << 8, /* that of an off-site backup; its jobs begin paused */
+
+	/* What it does to instances: */
+	TRAIT_TAKES_OVER = 1 << 9,   /* stops a Compose project, whose ports the gateway needs */
+	TRAIT_RESTARTS = 1 << 10,    /* ends their pending restarts */
+	TRAIT_UNBALANCES = 1 << 11,  /* may leave them unevenly spread */
+	TRAIT_LEAVES_LOST = 1 << 12, /* is complete without removing those of lost machines */
+	TRAIT_REMOVES = 1 << 13,     /* removes all, and their kept output even without a commit */
+	TRAIT_ONLY_CLEANS = 1 << 14, /* only removes leftovers; others wait for its lease */
+
+	/* What it does to volumes: */
+	TRAIT_ONLY_VOLUMES = 1 << 15, /* changes their records, and nothing else */
+	TRAIT_ADOPTS = 1 << 16,	      /* records one for data that no deploy has created */
+	TRAIT_IMPORTS = 1 << 17,      /* gets that data from the client */
+};
+
+/* When a service with a new instance runs its pre_deploy command. */
+enum pre_deploy_rule {
+	PRE_DEPLOY_ALWAYS,
+	PRE_DEPLOY_IF_IDLE,	  /* if the service has had no instance */
+	PRE_DEPLOY_IF_EMPTY,	  /* if it mounts a volume that starts empty */
+	PRE_DEPLOY_UNLESS_COPIED, /* unless the operation copies data, and all of the service's */
+	PRE_DEPLOY_NEVER,
+};
+
+struct operation {
+	const char *verb;
+	enum trait traits;
+	enum pre_deploy_rule pre_deploy;
+	const char *repeat; /* how a next step asks to repeat the operation after a failure */
+	const char *action; /* for the message "cannot ACTION namespace NS" */
+};
+
+enum operation_id {
+#define OPERATION(id, ...) OPERATION_##id,
+#include "lib/model/namespace/operations.def"
+#undef OPERATION
+	OPERATION_COUNT,
+};
+extern const struct operation operations[OPERATION_COUNT];
+
+/* The verbs, for requests: VERB_DEPLOY, VERB_ROLLBACK … */
+#define OPERATION(id, ...) extern const char VERB_##id[];
+#include "lib/model/namespace/operations.def"
+#undef OPERATION
+
+/* Returns the row of `deploy` for NULL or an unknown verb. */
+const struct operation *operation_of(const char *verb);
+bool operation_has(const char *verb, enum trait trait);
+bool operation_is_same(const char *verb, const char *other);
+/* Returns a copy of the text (may be NULL) with the operation's `repeat` in place of NEXT_DEPLOY.
+ * Those words are a placeholder, which released daemons also send and expect. */
+char *operation_next_step(const char *verb, const char *text);
+
+/* Returns the verb of the deploy: migrate, drain, heal, rebalance or restart. */
+const char *relocation_verb(const struct relocation *relocation);
+/* Whether the rollout ends when another change needs the namespace. */
+bool request_yields(const struct deploy_request *request);
+
+#endif
