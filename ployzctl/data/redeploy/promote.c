@@ -3,14 +3,19 @@
 #include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 
+struct promote_options {
+	bool no_port_check;
+};
 static const struct config_row rows[] = {
+	{ "no-port-check", CONFIG_BOOL, offsetof(struct promote_options, no_port_check), NULL, NULL,
+	  HELP_NO_PORT_CHECK, 0, 0 },
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_WHY("stored with the revision; by default, the branch and its revision"),
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-const struct verb_options options_promote = { rows, 0, NULL };
+const struct verb_options options_promote = { rows, sizeof(struct promote_options), NULL };
 
 static void print_unpromoted(const struct manifest *source, const struct manifest *branch)
 {
@@ -25,9 +30,11 @@ static void print_unpromoted(const struct manifest *source, const struct manifes
 }
 
 /* *first is the deploy of the branch that the first attempt has found; the caller frees it. */
-static int promote(struct ployzctl *ctl, const char *ns, const char *source,
-		   struct waiting *waiting, char **first)
+static int promote(struct ployzctl *ctl, const struct command *command, struct waiting *waiting,
+		   char **first)
 {
+	const struct promote_options *options = command->options;
+	const char *ns = command->words[0], *source = command->words[1];
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(release_freep) struct release *branch = NULL;
 	_cleanup_free_ char *what = xasprintf("promote %s to %s", ns, source);
@@ -35,6 +42,7 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 		.task = { .ctl = ctl,
 			  .verb = VERB_PROMOTE,
 			  .subject = SUBJECT_DEPLOY,
+			  .no_port_check = options->no_port_check,
 			  .replan = waiting },
 	};
 	int code = lookup_snapshot(ctl, &inventory);
@@ -68,18 +76,17 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 
 int verb_promote(struct ployzctl *ctl, const struct command *command)
 {
-	const char *ns = command->words[0], *source = command->words[1];
 	const bool has_why = ctl->options.why;
 	_cleanup_free_ char *first = NULL;
 	struct waiting waiting = { 0 };
-	int code = namespace_argument(source) ?: session_open(ctl);
+	int code = namespace_argument(command->words[1]) ?: session_open(ctl);
 
 	if (code)
 		return code;
 	do {
 		if (!has_why)
 			free(steal(ctl->options.why));
-		code = promote(ctl, ns, source, &waiting, &first);
+		code = promote(ctl, command, &waiting, &first);
 	} while (waiting_repeats(ctl, &waiting));
 	return code;
 }

@@ -22,7 +22,7 @@ static const struct row {
 	const char *verb, *members, *pre_deploy, *facts, *repeat;
 } rows[] = {
 	{ "deploy", "", ALWAYS, "page", "deploy again" },
-	{ "promote", "", ALWAYS, "", "deploy again" },
+	{ "promote", "", ALWAYS, "page", "deploy again" },
 	{ "scale", "", "idle", "", "deploy again" },
 	{ "scale-scheduled", "", "idle", "", "deploy again" },
 	{ "remove", "", NULL, "", "deploy again" },
