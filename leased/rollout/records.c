@@ -63,6 +63,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 			    next->writer ? next->writer : "unknown");
 	}
 	record->failure = error_from_failure(&failure);
+	operation_adapt_record(record->verb, record);
 	return true;
 }
 
@@ -78,4 +79,5 @@ void record_unopened(struct deploy *record)
 		    record->deploy, record->ns);
 	error_free(record->failure);
 	record->failure = error_from_failure(&failure);
+	operation_adapt_record(record->verb, record);
 }

@@ -327,15 +327,6 @@ void rollout_supersede(struct rollout *r)
 	strv_push(&r->record->supersedes, xstrdup(previous->deploy));
 }
 
-/* The phases and agentd advise to "deploy again", which would not repeat a relocation. */
-static void adapt_hint(struct rollout *r)
-{
-	_cleanup_free_ char *hint = steal(r->failure.hint);
-
-	r->failure.hint =
-		operation_next_step(r->request->n_fills ? VERB_RESTORE : r->request->verb, hint);
-}
-
 void rollout_conclude(struct rollout *r)
 {
 	struct failure unknown = FAILURE_INIT;
@@ -355,11 +346,11 @@ void rollout_conclude(struct rollout *r)
 					    "deploy, or " NEXT_DEPLOY,
 					    r->ns);
 	}
-	adapt_hint(r);
 	r->record->unserved = strv_copy(r->unserved);
 	if (failure_is_set(&r->failure)) {
 		r->record->failure = error_from_failure(&r->failure);
 		r->record->failure->code = (int)end_code(r);
+		operation_adapt_record(r->request->verb, r->record);
 	}
 	change_phase(r, end_phase(r), r->failure.message ? r->failure.message : r->outcome);
 	/* Without a commit, the previous deploy remains responsible for the clean-up. After a

@@ -42,6 +42,21 @@ char *operation_next_step(const char *verb, const char *text)
 			 at + strlen(NEXT_DEPLOY));
 }
 
+void operation_adapt_record(const char *verb, struct deploy *record)
+{
+	struct error *failure = record->failure;
+	_cleanup_free_ char *hint = failure ? steal(failure->hint) : NULL;
+
+	if (!hint)
+		return;
+	failure->hint = operation_next_step(verb, hint);
+	if (failure->code != FAILURE_CLEANUP_PENDING || streq(failure->hint, hint))
+		return;
+	free(failure->hint);
+	failure->hint =
+		xasprintf("run `ployzctl deploy sweep %s` to finish the clean-up", record->ns);
+}
+
 const char *relocation_verb(const struct relocation *relocation)
 {
 	if (relocation->restart)

@@ -75,6 +75,9 @@ bool operation_is_same(const char *verb, const char *other);
 /* Returns a copy of the text (may be NULL) with the operation's `repeat` in place of NEXT_DEPLOY.
  * Those words are a placeholder, which released daemons also send and expect. */
 char *operation_next_step(const char *verb, const char *text);
+/* Does the same for the hint of the record's failure, if it has one. After a commit, only a deploy
+ * is safe to repeat, so the hint of any other operation becomes the sweep. */
+void operation_adapt_record(const char *verb, struct deploy *record);
 
 /* Returns the verb of the deploy: migrate, drain, heal, rebalance or restart. */
 const char *relocation_verb(const struct relocation *relocation);

@@ -28,9 +28,19 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 	tree_print(task->ctl->options.dry_run ? stdout : stderr, &shown, task->source);
 }
 
-int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
+static char **refusal_lines(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strv_freep) char **lines = tree_refusals(plan, task->source);
+	char **adapted = NULL;
+
+	for (char **line = lines; line && *line; line++)
+		strv_push(&adapted, operation_next_step(task->verb, *line));
+	return adapted;
+}
+
+int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
+{
+	_cleanup_(strv_freep) char **lines = refusal_lines(task, plan);
 	const char *first = lines ? lines[0] : "";
 	char *const *others = lines ? lines + 1 : NULL;
 

@@ -11,6 +11,7 @@ struct follow {
 	char *deploy;
 	char *ns;	       /* namespace of the deploy; NULL: unknown */
 	char *machine;	       /* machine whose leased receives the requests */
+	char *verb;	       /* as submitted; NULL: that of the record */
 	struct deploy *record; /* the last record received */
 	bool submitted;	       /* this process submitted the deploy */
 	bool in_doubt;	       /* this process submitted or cancelled the deploy */
@@ -78,12 +79,17 @@ static void keep_record(struct follow *f, const struct deploy *record)
 	f->record = copy;
 }
 
-static void finish_record(struct follow *f, const struct deploy *record)
+/* The next step is adapted here too, because an older leased advises a deploy for more verbs, and
+ * because a rollback that keeps a branch's values is recorded as a deploy. */
+static void finish_record(struct follow *f, const struct deploy *ended)
 {
+	const struct deploy *record = NULL;
 	bool json = f->ctl->options.json;
 	int code = EXIT_DONE;
 
-	keep_record(f, record);
+	keep_record(f, ended);
+	record = f->record;
+	operation_adapt_record(f->verb ?: record->verb, f->record);
 	if (begin_wait(f, record))
 		return;
 	if (json && !f->shared)
@@ -558,6 +564,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->deploy = xstrdup(options->deploy);
 	f->ns = xstrdup(options->ns);
 	f->machine = xstrdup(options->machine);
+	f->verb = options->request ? xstrdup(options->request->verb) : NULL;
 	f->submitted = options->request != NULL;
 	f->in_doubt = f->submitted || options->begun || !options->report;
 	ctl->in_doubt |= f->in_doubt;
@@ -602,5 +609,6 @@ void follow_free(struct follow *f)
 	free(f->deploy);
 	free(f->ns);
 	free(f->machine);
+	free(f->verb);
 	free(f);
 }

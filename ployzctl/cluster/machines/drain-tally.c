@@ -140,7 +140,7 @@ static void add_failed(struct drain_tally *tally, const struct drain_job *job,
 
 	if (drain_job_is_foreign(job))
 		hint = xasprintf("have an operator who also has that scope run `%s`", command);
-	else if (failure->hint && !streq(failure->hint, NEXT_DEPLOY))
+	else if (failure->hint && !streq(failure->hint, NEXT_REPEAT))
 		hint = xasprintf("%s; then run `%s` again", failure->hint, command);
 	else
 		hint = xasprintf("run `%s` again", command);

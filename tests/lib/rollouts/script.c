@@ -543,7 +543,7 @@ static void line_state(struct script *s, char *line)
 	else if (streq(field, "generation") && r->pending_head && r->pending_head->n_volumes)
 		value = xasprintf("%lld", (long long)r->pending_head->volumes[0].generation);
 	else if (streq(field, "hint"))
-		value = xstrdup(r->failure.hint);
+		value = xstrdup(r->record->failure ? r->record->failure->hint : r->failure.hint);
 	else if (streq(field, "volumes"))
 		value = volumes_text(r->pending_head);
 	if (!streq(value, line))

@@ -22,15 +22,15 @@ static const struct row {
 	const char *verb, *members, *pre_deploy, *facts, *repeat;
 } rows[] = {
 	{ "deploy", "", ALWAYS, "page", "deploy again" },
-	{ "promote", "", ALWAYS, "page", "deploy again" },
-	{ "scale", "", "idle", "", "deploy again" },
-	{ "scale-scheduled", "", "idle", "", "deploy again" },
-	{ "remove", "", NULL, "", "deploy again" },
+	{ "promote", "", ALWAYS, "page", AGAIN },
+	{ "scale", "", "idle", "", AGAIN },
+	{ "scale-scheduled", "", "idle", "", AGAIN },
+	{ "remove", "", NULL, "", AGAIN },
 	{ "takeover", "", ALWAYS, "", "deploy again" },
-	{ "rollback", "", ALWAYS, "page consent", "deploy again" },
-	{ "rollback", FILLS, ALWAYS, "page consent", AGAIN },
+	{ "rollback", "", ALWAYS, "page consent", "repeat the rollback" },
+	{ "rollback", FILLS, ALWAYS, "page consent", "repeat the rollback" },
 	{ "restore", FILLS, "", "redeploys", AGAIN },
-	{ "sweep", "", NULL, "", "deploy again" },
+	{ "sweep", "", NULL, "", AGAIN },
 	{ "migrate", RELOCATION, "", "redeploys", AGAIN },
 	{ "drain", RELOCATION, "", "redeploys", AGAIN },
 	{ "rebalance", RELOCATION, "", "redeploys", AGAIN },
@@ -152,6 +152,32 @@ static void test_repeat(const struct row *row)
 	check(row, "the step after a failure", r->record->failure->hint, expected);
 }
 
+/* A repeated rollback or restore would replace what the first one has committed. */
+static void test_committed(const struct row *row)
+{
+	_cleanup_(rollout_freep) struct rollout *r = rollout_of(row);
+
+	r->committed = true;
+	rollout_failf(r, FAILURE_LEASE_LOST, "wait, then " NEXT_DEPLOY, "the lease has expired");
+	rollout_conclude(r);
+	check(row, "the step after the commit", r->record->failure->hint,
+	      streq(row->repeat, "deploy again")
+		      ? "wait, then deploy again"
+		      : "run `ployzctl deploy sweep shop` to finish the clean-up");
+}
+
+/* The outcome of a deploy whose leased has exited comes from the log. */
+static void test_resolved(const struct row *row)
+{
+	_cleanup_(rollout_freep) struct rollout *r = rollout_of(row);
+	const struct head next = { .writer = (char *)"d3" };
+
+	record_unopened(r->record);
+	check(row, "the step without an entry", r->record->failure->hint, row->repeat);
+	record_resolve(r->record, &next, 7);
+	check(row, "the step after another deploy", r->record->failure->hint, row->repeat);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -159,6 +185,8 @@ int main(void)
 			test_pre_deploy(&rows[i]);
 		test_facts(&rows[i]);
 		test_repeat(&rows[i]);
+		test_committed(&rows[i]);
+		test_resolved(&rows[i]);
 	}
 	return tap_done();
 }

@@ -16,7 +16,7 @@ static const struct row {
 	{ "deploy", true, false, false, "deploy" },
 	{ "promote", true, false, false, "deploy" },
 	{ "scale", true, false, false, "scale" },
-	{ "scale-scheduled", false, true, false, "scale-scheduled" },
+	{ "scale-scheduled", false, true, false, "scale" },
 	{ "remove", true, false, false, "remove" },
 	{ "takeover", true, false, false, NULL },
 	{ "rollback", true, false, false, "roll back" },
@@ -101,8 +101,18 @@ static void test_refusal(const struct row *row)
 	is(text, expected, row->verb);
 }
 
+static void test_refusal_step(void)
+{
+	_cleanup_free_ char *text = refusal_of("rollback", "wait, then " NEXT_DEPLOY);
+
+	is(text,
+	   "ployzctl: cannot roll back namespace shop: no room; wait, then repeat the rollback\n",
+	   "a refused rollback does not advise a deploy");
+}
+
 int main(void)
 {
+	test_refusal_step();
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		const struct row *row = &rows[i];
 
