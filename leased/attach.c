@@ -112,11 +112,7 @@ static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence
 /* Stores the final record, then reports the outcome. */
 static void conclude(struct attaching *a)
 {
-	_cleanup_free_ char *subject =
-		subject_make(SUBJECT_DEPLOY_STATUS, a->record->ns, a->record->deploy);
-	_cleanup_free_ char *text = NULL;
 	struct phase_change *change = array_add(a->record->phases, a->record->n_phases);
-	struct stream_append append;
 
 	free(a->record->at);
 	a->record->at = time_format(time_now_usec());
@@ -124,15 +120,7 @@ static void conclude(struct attaching *a)
 	change->at = xstrdup(a->record->at);
 	change->machine = xstrdup(a->leased->machine);
 	change->note = xstrdup(a->record->failure ? a->record->failure->message : NULL);
-	text = codec_print(&deploy_schema, a->record);
-	append = (struct stream_append){
-		.subject = subject,
-		.data = text,
-		.size = strlen(text),
-		.expected = a->recorded,
-		.timeout_usec = CAS_STORE_USEC,
-	};
-	stream_append(a->leased->daemon->bus, &append, on_concluded, a, &a->reading);
+	record_append(a->leased, a->record, a->recorded, on_concluded, a, &a->reading);
 }
 
 static void read_next(struct attaching *a);

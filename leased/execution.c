@@ -266,22 +266,9 @@ static const struct rollout_ops ops = {
 	.schedule = schedule,
 };
 
-/* Takes ownership of the record. */
-static void keep_record(struct leased *leased, struct deploy *ended)
-{
-	if (leased->n_ended == RECORDS_KEPT) {
-		deploy_free(leased->ended[0]);
-		memmove(leased->ended, leased->ended + 1,
-			--leased->n_ended * sizeof(*leased->ended));
-	}
-	leased->ended[leased->n_ended++] = ended;
-}
-
 static void finish(struct execution *execution)
 {
-	struct deploy *copy = codec_copy(&deploy_schema, execution->rollout->record);
-
-	keep_record(execution->leased, copy);
+	ended_add(execution);
 	if (execution->done)
 		execution->done(execution);
 	execution_free(execution);
@@ -386,10 +373,5 @@ const struct deploy *execution_record(const struct leased *leased, const char *d
 {
 	const struct execution *execution = execution_find(leased, deploy);
 
-	if (execution)
-		return execution->rollout->record;
-	for (size_t i = 0; i < leased->n_ended; i++)
-		if (streq(leased->ended[i]->deploy, deploy))
-			return leased->ended[i];
-	return NULL;
+	return execution ? execution->rollout->record : ended_find(leased, deploy);
 }

@@ -47,8 +47,7 @@ void leased_free(struct leased *leased)
 	reattachment_free(leased->reattachment);
 	policy_writes_free(leased);
 	sealings_free(leased);
-	for (size_t i = 0; i < leased->n_ended; i++)
-		deploy_free(leased->ended[i]);
+	ended_clear(leased);
 	lease_watch_free(leased->watch);
 	sd_event_source_disable_unref(leased->failpoint_watch);
 	indexer_free(leased->indexer);

@@ -9,8 +9,7 @@
 #include "leased/phases/phases.h"
 
 #define RECORDS_KEPT 16 /* finished deploys kept in memory for `deploy attach` */
-/* Maximum attempts to write the final record; after that the outcome is reported without a stored
- * record. */
+/* Attempts to write the final record before the outcome is reported; ended.c makes the others. */
 #define RECORD_TRIES 10
 /* How long a deploy waits for meshd's store check; meshd replies within 3 s. */
 #define STORE_CHECK_USEC 4000000ull
@@ -21,6 +20,7 @@ struct leased_config {
 	struct daemon_config daemon;
 };
 
+struct ended;
 struct execution;
 struct attaching;
 struct breaking;
@@ -48,7 +48,7 @@ struct leased {
 	LIST_HEAD(, policy_write) policies; /* policies that are being written */
 	LIST_HEAD(, sealing) sealings;	    /* secrets that are being written */
 	/* Records of the most recently ended deploys, oldest first. */
-	struct deploy *ended[RECORDS_KEPT];
+	struct ended *ended[RECORDS_KEPT];
 	size_t n_ended;
 	uint64_t executed; /* number of deploys since the daemon started */
 	/* Directory that holds the failpoint files of a test; NULL: none. */
@@ -135,6 +135,7 @@ struct execution {
 	struct deferred *poll;
 	struct record_writer *writer;
 	bool reported; /* the deploy's outcome has been reported */
+	bool unstored; /* all attempts to write its final record have failed */
 	/* Pending writes that close the records of other deploys. */
 	LIST_HEAD(, record_closing) closings;
 	char **unready_followers; /* of earlier deploys; they are restarted after this one */
@@ -148,6 +149,13 @@ struct execution *execution_find(const struct leased *leased, const char *deploy
 /* Returns the record (borrowed) of a deploy that is running here or ended recently, or NULL. */
 const struct deploy *execution_record(const struct leased *leased, const char *deploy);
 
+/* --- ended.c: the records of the last deploys */
+/* Keeps a copy of the execution's record, and stores it later if the execution could not. */
+void ended_add(const struct execution *execution);
+/* Returns the record (borrowed), or NULL. */
+const struct deploy *ended_find(const struct leased *leased, const char *deploy);
+void ended_clear(struct leased *leased);
+
 /* --- execution-store.c: reads and appends of a rollout */
 void execution_read_last(struct store_read *read, const char *stream, const char *subject);
 void execution_read_at(struct store_read *read, const char *stream, uint64_t sequence);
@@ -160,6 +168,11 @@ void execution_cancel_write(struct store_write *write);
 void execution_extend_write(struct execution *execution);
 
 /* --- record.c: the durable status record, and progress events */
+/* Returns NULL if there is no entry, or if it cannot be decoded. The caller owns the record. */
+struct deploy *record_decode(const struct stream_entry *entry);
+/* Appends the record if the last sequence of its subject is `expected`, or that is STREAM_ANY. */
+void record_append(struct leased *leased, const struct deploy *record, uint64_t expected,
+		   stream_append_fn fn, void *userdata, struct bus_request **ret);
 void record_write(struct execution *execution, bool final);
 /* Reports the outcome once the rollout has ended and its record is written. */
 void record_report(struct execution *execution);

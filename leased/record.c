@@ -12,7 +12,7 @@ struct record_writer {
 	struct reclaim *reclaim; /* runs while the final record is written */
 	struct timer *reclaim_timer;
 	bool reclaiming;
-	bool settled; /* the final record is stored, or will not be */
+	bool settled; /* the final record is stored, or this writer has given up */
 	bool dirty;
 	bool final;	/* the outcome is reported once this record is stored */
 	bool repeating; /* a failure to store the record has been logged */
@@ -77,7 +77,8 @@ static void repeat(struct record_writer *writer, const struct failure *why)
 		log_warning("cannot store the record of deploy %s: %s; retrying",
 			    writer->execution->rollout->request->deploy, why->message);
 	writer->repeating = true;
-	if (writer->final && ++writer->tries >= RECORD_TRIES)
+	writer->execution->unstored = writer->final && ++writer->tries >= RECORD_TRIES;
+	if (writer->execution->unstored)
 		settle(writer);
 	else
 		timer_arm(writer->retry_timer, CAS_REPEAT_USEC);
@@ -100,7 +101,16 @@ static void on_recorded(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		settle(writer);
 }
 
-static void append(struct leased *leased, const struct deploy *record, uint64_t expected,
+struct deploy *record_decode(const struct stream_entry *entry)
+{
+	void *record = NULL;
+
+	if (entry)
+		codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &record, NULL);
+	return record;
+}
+
+void record_append(struct leased *leased, const struct deploy *record, uint64_t expected,
 		   stream_append_fn fn, void *userdata, struct bus_request **ret)
 {
 	_cleanup_free_ char *subject =
@@ -122,25 +132,21 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 {
 	struct record_writer *writer = userdata;
 	struct rollout *r = writer->execution->rollout;
-	_cleanup_(deploy_freep) struct deploy *last = NULL;
-	void *decoded = NULL;
+	_cleanup_(deploy_freep) struct deploy *last = record_decode(entry);
 
 	writer->request = NULL;
 	if (failure) {
 		repeat(writer, failure);
 		return;
 	}
-	if (entry && codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &decoded,
-				 NULL) == 0)
-		last = decoded;
 	if (last && deploy_phase_is_end((enum deploy_phase)last->phase)) {
 		deploy_free(r->record);
 		r->record = steal(last);
 		settle(writer);
 		return;
 	}
-	append(writer->execution->leased, r->record, entry ? entry->sequence : 0, on_recorded,
-	       writer, &writer->request);
+	record_append(writer->execution->leased, r->record, entry ? entry->sequence : 0,
+		      on_recorded, writer, &writer->request);
 }
 
 static void send(void *userdata)
@@ -153,8 +159,8 @@ static void send(void *userdata)
 	writer->dirty = false;
 	/* After the lease is lost, the next holder may have finished the clean-up already. */
 	if (!writer->final || !r->lost || r->record->phase == DEPLOY_DONE) {
-		append(execution->leased, r->record, STREAM_ANY, on_recorded, writer,
-		       &writer->request);
+		record_append(execution->leased, r->record, STREAM_ANY, on_recorded, writer,
+			      &writer->request);
 		return;
 	}
 	subject = subject_make(SUBJECT_DEPLOY_STATUS, r->ns, r->request->deploy);
@@ -316,23 +322,19 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	struct record_closing *closing = userdata;
 	struct left *left = NULL;
 	size_t n_left = 0;
-	void *decoded = NULL;
-	_cleanup_(deploy_freep) struct deploy *record = NULL;
+	_cleanup_(deploy_freep) struct deploy *record = record_decode(entry);
 
 	closing->request = NULL;
-	if (failure || !entry ||
-	    codec_parse(&deploy_schema, entry->data, entry->size, CODEC_LENIENT, &decoded, NULL) <
-		    0) {
+	if (failure || !record) {
 		closing_free(closing);
 		return;
 	}
-	record = decoded;
 	if (record_is_pending(record)) {
 		left = record->left;
 		n_left = record->n_left;
 		change(closing, record);
-		append(closing->execution->leased, record, STREAM_ANY, on_closed, closing,
-		       &closing->request);
+		record_append(closing->execution->leased, record, STREAM_ANY, on_closed, closing,
+			      &closing->request);
 		record->left = left;
 		record->n_left = n_left;
 	} else {

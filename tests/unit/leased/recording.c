@@ -127,6 +127,66 @@ static void never(void)
 	ask("attach", "{'deploy':'d1'}");
 	like(answer, "\"phase\":\"failed\"", "an attach still gets its record");
 	is(phase_of("d1"), "starting", "which the store does not have");
+	pass(30);
+	faults_clear();
+	pass(2.1);
+	is(phase_of("d1"), "failed", "the store gets it when it takes records again");
+}
+
+/* Leaves deploy d1 with an outcome that only leased has. */
+static void cut_off(void)
+{
+	deploy("d1", "slow:1");
+	pass(1);
+	fake_connection(false);
+	pass(60);
+	is(phase_of("d1"), "starting", "the store lacks the end of a deploy that was cut off");
+}
+
+static void after_partition(void)
+{
+	size_t before;
+
+	cut_off();
+	for (int i = 0; i < RECORDS_KEPT; i++) {
+		_cleanup_free_ char *id = xasprintf("e%d", i);
+		const struct deploy_request request = { .deploy = id,
+							.ns = (char *)"blog",
+							.verb = (char *)VERB_SWEEP };
+
+		execution_new(leased, &request);
+	}
+	pass(60);
+	ok(LIST_EMPTY(&leased->executions), "as many deploys as leased remembers fail after it");
+	fake_connection(true);
+	pass(10);
+	is(phase_of("d1"), "failed", "the store gets that end after the partition");
+	like(record("d1"), "the local bus is not connected", "with the true reason");
+	before = written(statuses, RECORD("d1"));
+	pass(10);
+	is_int((long long)(written(statuses, RECORD("d1")) - before), 0, "once");
+}
+
+static void closed_during_partition(void)
+{
+	cut_off();
+	store_put(statuses, RECORD("d1"),
+		  "{\"deploy\":\"d1\",\"namespace\":\"shop\",\"phase\":\"failed\",\"why\":\"m2\"}");
+	fake_connection(true);
+	pass(10);
+	like(record("d1"), "\"why\":\"m2\"", "the record of another holder stays");
+}
+
+static void recovered_during_partition(void)
+{
+	cut_off();
+	intent->generation = 2;
+	fake_connection(true);
+	pass(40);
+	is(phase_of("d1"), "starting", "a recovered store does not get the outcome from memory");
+	ask("attach", "{'deploy':'d1'}");
+	pass(10);
+	is(phase_of("d1"), "failed", "an attach takes it from the log of that store");
 }
 
 /* The records of the last 16 deploys are in memory. */
@@ -284,7 +344,10 @@ int main(void)
 	in_world("without the bus", without_bus);
 	in_world("changes", changes);
 	in_world("a late record", late);
-	in_world("a record that is never stored", never);
+	in_world("a record that is refused", never);
+	in_world("a partition", after_partition);
+	in_world("a record that is closed during a partition", closed_during_partition);
+	in_world("a store that is recovered during a partition", recovered_during_partition);
 	in_world("kept records", kept);
 	in_world("an orphan", orphan);
 	in_world("an orphan that has ended", orphan_has_ended);
