@@ -160,7 +160,7 @@ static struct agent_ran *run(void)
 
 /* --- volumes */
 
-/* A machine has the snapshots that it was told to keep, and the copies that the head names. */
+/* A machine has the snapshots that it has kept, and the copies that the head names. */
 struct volume_listed *machine_copies(const struct cluster *cluster,
 				     const struct cluster_machine *machine, const char *ns)
 {

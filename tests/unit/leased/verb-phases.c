@@ -2,6 +2,7 @@
  * the phases that they run. UPDATE=1 rewrites that table. */
 #include "leased/phases/phases.h"
 #include "lib/base/file.h"
+#include "lib/model/namespace/operations.h"
 
 #include "tests/lib/operations/cluster.h"
 #include "tests/lib/parsed.h"
@@ -217,6 +218,24 @@ static void add_phases(struct strbuf *text, enum phase first, const bool *shown,
 		strbuf_printf(text, "`%s`", list);
 }
 
+/* Returns false if the verb has no case. */
+static bool add_rows(struct strbuf *text, const char *verb, const struct traced *seen,
+		     const bool *common)
+{
+	const size_t before = text->size;
+
+	for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
+		if (!streq(seen[i].verb, verb))
+			continue;
+		strbuf_printf(text, "| %s | %s | ", verb, examples[i].text);
+		add_phases(text, PHASE_LEASE, seen[i].success, common);
+		strbuf_puts(text, " | ");
+		add_phases(text, PHASE_ABORT, seen[i].failure, common);
+		strbuf_puts(text, " |\n");
+	}
+	return text->size > before;
+}
+
 static char *generate(const struct traced *seen)
 {
 	struct strbuf text = STRBUF_INIT;
@@ -231,13 +250,9 @@ static char *generate(const struct traced *seen)
 	add_phases(&text, PHASE_LEASE, common, NULL);
 	strbuf_puts(&text, ", which the table omits.\n\n"
 			   "| verb | case | phases | after a failure |\n|---|---|---|---|\n");
-	for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
-		strbuf_printf(&text, "| %s | %s | ", seen[i].verb, examples[i].text);
-		add_phases(&text, PHASE_LEASE, seen[i].success, common);
-		strbuf_puts(&text, " | ");
-		add_phases(&text, PHASE_ABORT, seen[i].failure, common);
-		strbuf_puts(&text, " |\n");
-	}
+	for (size_t i = 0; i < OPERATION_COUNT; i++)
+		if (!add_rows(&text, operations[i].verb, seen, common))
+			ok(false, "the verb %s has a case", operations[i].verb);
 	return strbuf_steal(&text);
 }
 
