@@ -1,4 +1,4 @@
-/* Runs the verbs of ployzctl in this process, against a cluster of one machine in its memory.
+/* Runs the verbs of ployzctl in this process, against a cluster in its memory.
  *
  * The cluster stores heads, releases and secrets, and seals them as the daemons do. It has no
  * containers, and every deploy commits unless `cluster.deploy_exit` is set. */
@@ -14,6 +14,8 @@
 #include "ployzctl/ployzctl.h"
 #include "tests/tap.h"
 
+#define MEMBER_SUBJECT SUBJECT_PREFIX "intent.member."
+
 struct logged {
 	const char *stream;
 	char *subject, *text;
@@ -21,13 +23,22 @@ struct logged {
 static struct {
 	struct logged *log; /* all streams share its sequences, which begin at 1 */
 	size_t n_logged;
-	char *key; /* the machine's private key */
+	char *key; /* the machines' private key */
 	char directory[32];
 	int deploy_exit;    /* of the next deploys */
 	bool is_read_only;  /* the operator's key may neither read nor compare secrets */
+	int countdown;	    /* if positive, the request or read that ends it fails */
 	char *output;	    /* of the last command */
 	char *last_request; /* for a deploy, as JSON */
 } cluster;
+
+static bool fails_now(struct failure *failure)
+{
+	if (cluster.countdown <= 0 || --cluster.countdown)
+		return false;
+	failure_set(failure, FAILURE_TIMEOUT, NULL, "no answer");
+	return true;
+}
 
 /* --- the store */
 
@@ -35,6 +46,14 @@ static void store_append(const char *stream, const char *subject, char *text)
 {
 	*array_add(cluster.log, cluster.n_logged) =
 		(struct logged){ stream, xstrdup(subject), text };
+}
+
+static void store_truncate(size_t count)
+{
+	for (; cluster.n_logged > count; cluster.n_logged--) {
+		free(cluster.log[cluster.n_logged - 1].subject);
+		free(cluster.log[cluster.n_logged - 1].text);
+	}
 }
 
 /* Returns the sequence of the subject's last entry, or 0. */
@@ -131,9 +150,10 @@ static bool is_selected(const char *const *filters, const char *subject)
 	return !filters;
 }
 
-int await_scan(_unused_ struct ployzctl *ctl, struct stream_scan *scan,
-	       _unused_ struct failure *failure)
+int await_scan(_unused_ struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure)
 {
+	if (fails_now(failure))
+		return -EREMOTEIO;
 	for (size_t i = 1; i <= cluster.n_logged; i++) {
 		const struct stream_entry entry = entry_at(i);
 
@@ -168,12 +188,16 @@ int await_stream(_unused_ struct ployzctl *ctl, _unused_ const char *stream,
 }
 
 int await_keyring(_unused_ struct ployzctl *ctl, _unused_ enum keyring_part part,
-		  struct keyring *ret, _unused_ struct failure *failure)
+		  struct keyring *ret, struct failure *failure)
 {
-	for (size_t i = 1; i <= 2; i++) {
+	if (fails_now(failure))
+		return -EREMOTEIO;
+	for (size_t i = 1; i <= cluster.n_logged; i++) {
 		const struct stream_entry entry = entry_at(i);
 
-		keyring_take(ret, &entry);
+		if (str_starts(entry.subject, MEMBER_SUBJECT) ||
+		    streq(cluster.log[i - 1].stream, STREAM_FACTS))
+			keyring_take(ret, &entry);
 	}
 	return 0;
 }
@@ -184,7 +208,7 @@ void answers_ask_entry(_unused_ struct ployzctl *ctl, struct answers *answers,
 	const size_t sequence = query->subject ? store_last(query->subject) : query->sequence;
 	struct machine_answer *answer = array_add(answers->items, answers->count);
 
-	if (!sequence)
+	if (fails_now(&answer->failure) || !sequence)
 		return;
 	answer->entry = xmalloc(sizeof(*answer->entry));
 	*answer->entry = entry_at(sequence);
@@ -280,6 +304,8 @@ void answers_ask(_unused_ struct ployzctl *ctl, struct answers *answers, enum su
 
 	answer->machine = xstrdup(machine);
 	answer->subject = subject;
+	if (fails_now(&answer->failure))
+		return;
 	if (cluster.is_read_only && subject != SUBJECT_PLAN) {
 		failure_set(&answer->failure, FAILURE_REFUSED, NULL, "this key may only read");
 		answer->failure.cause = CAUSE_UNAUTHORISED;
@@ -393,6 +419,11 @@ int follow_run(_unused_ struct ployzctl *ctl, const struct follow_options *optio
 
 int session_open(struct ployzctl *ctl)
 {
+	struct member *second =
+		ctl->machine ? NULL : store_decode(&member_schema, store_last(MEMBER_SUBJECT "m2"));
+
+	if (second)
+		*array_add(ctl->names.members, ctl->names.n_members) = second;
 	ctl->machine = ctl->local = "m1";
 	return 0;
 }
@@ -431,8 +462,8 @@ static void write_file(const char *path, const char *text)
 		abort();
 }
 
-/* Runs the words of `line` without a terminal, and returns the exit code. */
-static int run_line(const char *line)
+/* Passes the words of `line` to `run`, without a terminal, and returns the exit code. */
+static int run_with(int (*run)(struct ployzctl *ctl, int argc, char **argv), const char *line)
 {
 	_cleanup_(strv_freep) char **words = strv_split(line, " ");
 	_cleanup_free_ char **argv = xcalloc(strv_count(words) + 1, sizeof(*argv));
@@ -447,7 +478,7 @@ static int run_line(const char *line)
 	dup2(file, STDOUT_FILENO);
 	dup2(file, STDERR_FILENO);
 	config_init(global_rows, &ctl.options);
-	code = verbs_run(&ctl, (int)strv_count(words), argv);
+	code = run(&ctl, (int)strv_count(words), argv);
 	session_close(&ctl);
 	config_clear(global_rows, &ctl.options);
 	free(ctl.options.why);
@@ -465,19 +496,38 @@ static int run_line(const char *line)
 	return code;
 }
 
+static int run_line(const char *line)
+{
+	return run_with(verbs_run, line);
+}
+
+static void store_member(const char *id, const char *life_cycle)
+{
+	_cleanup_free_ char *subject = xasprintf(MEMBER_SUBJECT "%s", id);
+
+	store_append(STREAM_INTENT, subject,
+		     xasprintf("{\"id\":\"%s\",\"name\":\"%s\",\"life_cycle\":\"%s\"}", id, id,
+			       life_cycle));
+}
+
+/* All machines have the same key, and only m1 gets requests. */
+static void add_machine(const char *id)
+{
+	_cleanup_free_ char *public_key = secret_public_key(cluster.key);
+	_cleanup_free_ char *subject = xasprintf(SUBJECT_PREFIX "facts.%s", id);
+
+	store_member(id, "active");
+	store_append(STREAM_FACTS, subject,
+		     xasprintf("{\"machine\":\"%s\",\"agentd_key\":\"%s\",\"features\":[\"%s\"]}",
+			       id, public_key, feature_name(FEATURE_CONTINUITY)));
+}
+
 /* Starts an empty cluster, and enters an empty directory. */
 static void cluster_begin(void)
 {
-	_cleanup_free_ char *public_key = NULL;
-
 	memset(&cluster, 0, sizeof(cluster));
 	cluster.key = secret_private_key();
-	public_key = secret_public_key(cluster.key);
-	store_append(STREAM_INTENT, SUBJECT_PREFIX "intent.member.m1",
-		     xstrdup("{\"id\":\"m1\",\"name\":\"one\",\"life_cycle\":\"active\"}"));
-	store_append(STREAM_FACTS, SUBJECT_PREFIX "facts.m1",
-		     xasprintf("{\"machine\":\"m1\",\"agentd_key\":\"%s\",\"features\":[\"%s\"]}",
-			       public_key, feature_name(FEATURE_CONTINUITY)));
+	add_machine("m1");
 	strcpy(cluster.directory, "/tmp/plt-cluster.XXXXXX");
 	if (clearenv() != 0 || !freopen("/dev/null", "r", stdin) || !mkdtemp(cluster.directory) ||
 	    chdir(cluster.directory) < 0)
@@ -493,10 +543,7 @@ static int remove_path(const char *path, _unused_ const struct stat *info, _unus
 
 static void cluster_end(void)
 {
-	for (size_t i = 0; i < cluster.n_logged; i++) {
-		free(cluster.log[i].subject);
-		free(cluster.log[i].text);
-	}
+	store_truncate(0);
 	free(cluster.log);
 	free(cluster.output);
 	free(cluster.last_request);

@@ -1,6 +1,8 @@
 /* Tests which values the containers of a branch and of its source get from `branch`, `deploy`,
  * `rollback` and `promote`. Each value of the source that must not reach a branch has `canary` in
  * it. */
+#include "lib/model/namespace/branch-env.h"
+#include "ployzctl/client/deploy/rollback-values.h"
 #include "tests/lib/fake-cluster.h"
 
 /* --- checks */
@@ -346,6 +348,180 @@ static void read_only_key(void)
 	cluster_end();
 }
 
+/* The rollback of `deploy --watch`, to revision 1 of the namespace in the first word. */
+static int roll_back_unattended(struct ployzctl *ctl, _unused_ int argc, char **argv)
+{
+	_cleanup_(deploy_task_clear) struct deploy_task task = { .ctl = ctl };
+
+	return session_open(ctl) ?: rollback_unattended(&task, argv[0], 1);
+}
+
+static void unattended_rollback(void)
+{
+	begin_branch();
+	write_file(".env", DOTENV("debug"));
+	should("deploy --namespace pr");
+	set_secret("pr/ployz-branch-env", "KEY=second\n");
+	is_int(run_with(roll_back_unattended, "pr"), EXIT_DONE, "an unattended rollback");
+	is_branch_with("pr", OWN("second", "info"));
+	should("branch pr child --env NAME=other");
+	gets("child", "web URL=pg://second@test.db/other\n");
+	cluster_end();
+}
+
+/* An older version has set a variable of --env only where it stands alone. */
+static void revision_of_older_version(void)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	begin_shop();
+	should("branch shop pr");
+	release = stored_release("pr");
+	pairs_add(&release->manifest->branch_env, "KEY", "own");
+	branch_env_apply(release->manifest);
+	commit(&(struct deploy_request){
+		.deploy = "older", .verb = "deploy", .manifest = release->manifest });
+	should("deploy --namespace pr");
+	gets("pr", "web URL=pg://own@canary.db/shop\n");
+	refuses("rollback pr --to 2", EXIT_FAILED, "may have the source's value of KEY");
+	cluster_end();
+}
+
+#define LONG_NAME "a-service-whose-name-is-too-long-for-its-secret-"
+
+static void long_names(void)
+{
+	cluster_begin();
+	write_file("compose.yaml", "name: shop\nservices:\n"
+				   "  " LONG_NAME "1: {image: a, environment: {URL: 'a${KEY}'}}\n"
+				   "  " LONG_NAME "2: {image: b, environment: {URL: 'b${KEY}'}}\n");
+	write_file(".env", "KEY=canary\n");
+	write_file("own.env", "KEY=-own\n");
+	should("deploy");
+	should("branch shop pr --env-file own.env");
+	is_branch_with("pr", LONG_NAME "1 URL=a-own\n" LONG_NAME "2 URL=b-own\n");
+	cluster_end();
+}
+
+/* --- requests that fail */
+
+/* Fails each request and each read of the command in turn. It must then commit nothing, or else
+ * the expected values. */
+static void survives_failures(const char *line, const char *ns, const char *expected)
+{
+	const size_t logged = cluster.n_logged, head = sequence_of(ns);
+	int failing = 0, wrong = 0;
+
+	for (bool is_reached = true; is_reached && !wrong; store_truncate(logged)) {
+		_cleanup_free_ char *values = NULL;
+		int code = 0;
+
+		cluster.countdown = ++failing;
+		code = run_line(line);
+		is_reached = !cluster.countdown;
+		cluster.countdown = 0;
+		values = values_of(ns);
+		if (sequence_of(ns) == head ? code && is_reached : streq(values, expected))
+			continue;
+		wrong = failing;
+		tap_show("values", values);
+		tap_show("output", cluster.output);
+	}
+	ok(!wrong, "`%s` with a failure of request %d, and of each before it", line, failing);
+}
+
+static void failed_requests(void)
+{
+	begin_shop();
+	set_secret("pr/compose-secret-file", "own-file");
+	survives_failures(BRANCH, "pr", OWN("own", "info"));
+	should(BRANCH);
+	survives_failures("branch pr child", "child", OWN("own", "info"));
+	write_file(".env", DOTENV("debug"));
+	survives_failures("deploy --namespace pr", "pr", OWN("own", "debug"));
+	should("deploy --namespace pr");
+	set_secret("pr/ployz-branch-env", "KEY=second\n");
+	survives_failures("rollback pr", "pr", OWN("second", "info"));
+	remove_namespace("pr", true);
+	set_secret("pr/compose-secret-file", "own-file");
+	survives_failures("branch shop pr --env-file own.env --copy-secrets", "pr", OWN("own", "info"));
+	cluster_end();
+}
+
+/* --- versions */
+
+/* A secret keeps only its last versions, and the one in use. */
+static void failed_deploys(void)
+{
+	begin_branch();
+	write_file(".env", DOTENV("debug"));
+	should("deploy --namespace pr");
+	cluster.deploy_exit = EXIT_FAILED;
+	for (int i = 0; i < 2 * SECRET_VERSIONS_MAX; i++) {
+		_cleanup_free_ char *key = xasprintf("KEY=key-%d\n", i);
+
+		write_file("value", key);
+		run_line("secret set pr/ployz-branch-env -f value");
+		run_line(i < SECRET_VERSIONS_MAX ? "deploy --namespace pr" : "rollback pr");
+	}
+	runs_with("pr", OWN("own", "debug"));
+	cluster_end();
+}
+
+static void unchanged_values(void)
+{
+	begin_shop();
+	write_file(".env", DOTENV("debug"));
+	should("deploy");
+	should("rollback shop");
+	should("deploy");
+	omits("stored");
+	runs_with("shop", PRODUCTION("debug"));
+	should("rollback shop");
+	write_file(".env", DOTENV("info"));
+	should("deploy");
+	omits("stored");
+	runs_with("shop", PRODUCTION("info"));
+	cluster_end();
+}
+
+/* The lost manifest may name versions that the store has lost too. */
+static void lost_manifest(void)
+{
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	begin_shop();
+	head = stored_head("shop");
+	head->hash[0] = head->hash[0] == '0' ? '1' : '0';
+	store_head(head);
+	write_file(".env", DOTENV("debug"));
+	should("deploy");
+	prints("secret shop/compose-env-worker: version 1001 stored");
+	cluster_end();
+}
+
+static void removed_machine(void)
+{
+	cluster_begin();
+	add_machine("m2");
+	write_file("compose.yaml",
+		   "name: shop\nservices:\n  web:\n    image: a\n"
+		   "    environment: {URL: 'password=${KEY} host=${HOST}', LEVEL: '${LEVEL}'}\n");
+	write_file(".env", "KEY=old\nHOST=first\nLEVEL=info\n");
+	should("deploy");
+	store_member("m2", "removed");
+	write_file(".env", "KEY=old\nHOST=second\nLEVEL=debug\n");
+	should("deploy");
+	prints("the removed machine m2 could decrypt KEY in URL of shop/compose-env-web too");
+	write_file(".env", "KEY=new\nHOST=second\nLEVEL=debug\n");
+	should("deploy");
+	omits("could decrypt");
+	write_file(".env", "KEY=new\nHOST=second\nLEVEL=info\n");
+	should("deploy");
+	prints("could decrypt LEVEL of");
+	cluster_end();
+}
+
 /* --- a value that would not take effect everywhere */
 
 static void refusals(void)
@@ -417,6 +593,17 @@ static void made_again(void)
 	is_branch_with("pr", OWN("own", "info"));
 	remove_namespace("pr", true);
 	should("branch shop pr --reset-env --copy-secrets");
+	runs_with("pr", PRODUCTION("info"));
+	cluster_end();
+}
+
+static void name_of_another_branch(void)
+{
+	begin_shop();
+	should("branch shop test");
+	should("branch shop pr --env HOST=test.db");
+	remove_namespace("pr", true);
+	should("branch test pr");
 	runs_with("pr", PRODUCTION("info"));
 	cluster_end();
 }
@@ -549,10 +736,19 @@ int main(void)
 	values_after_the_branch();
 	branch_of_branch();
 	read_only_key();
+	unattended_rollback();
+	revision_of_older_version();
+	long_names();
+	failed_requests();
+	failed_deploys();
+	unchanged_values();
+	lost_manifest();
+	removed_machine();
 	refusals();
 	record_of_another_revision();
 	mounted_env_file();
 	made_again();
+	name_of_another_branch();
 	deployed_values();
 	failed_branch();
 	secrets_of_manifest();
