@@ -110,6 +110,88 @@ static void commands(void)
 	   "live>receiving live>confirmed live>sealed own receiving>confirmed confirmed>confirmed "
 	   "sealed>confirmed replaced>confirmed ",
 	   "the transitions that commands may make");
+	ok(!settling_permits(COPY_LIVE, COPY_KEPT, false) &&
+		   !settling_permits(COPY_KEPT, COPY_CONFIRMED, false),
+	   "no such command makes a snapshot, or confirms one");
+}
+
+static void states(void)
+{
+	static const struct {
+		const char *name, *expires;
+		enum copy_state state;
+		bool is_unchanging, is_final, runs; /* a container of its own deploy */
+	} cases[] = {
+		{ "a copy that is being received", NULL, COPY_RECEIVING, false, false, false },
+		{ "a partial one", "2027-01-11T00:00:00.000Z", COPY_RECEIVING, false, true, false },
+		{ "a confirmed one", NULL, COPY_CONFIRMED, false, false, true },
+		{ "a sealed one", NULL, COPY_SEALED, false, false, false },
+		{ "a replaced one", NULL, COPY_REPLACED, true, true, false },
+		{ "a snapshot", NULL, COPY_KEPT, true, true, false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const struct volume_copy copy = { .state = (int)cases[i].state,
+						  .deploy = (char *)"d1",
+						  .expires = (char *)cases[i].expires };
+
+		ok(settling_is_unchanging(cases[i].state) == cases[i].is_unchanging &&
+			   settling_is_final(&copy) == cases[i].is_final &&
+			   settling_may_run(&copy, "d1") == cases[i].runs &&
+			   !settling_may_run(&copy, "d2"),
+		   "%s", cases[i].name);
+	}
+	ok(settling_may_run(NULL, "d2"), "any container runs on a live copy");
+}
+
+/* The copy is generation 2 on machine m1. */
+static void live_copies(void)
+{
+	static const struct {
+		const char *name;
+		const char *machine; /* of the volume's row; NULL: it has none */
+		int64_t generation;
+		const char *failover; /* the volume that an open failover replaces, or NULL */
+		enum volume_mode mode;
+		bool guarded, is_outdated, is_fenced;
+	} cases[] = {
+		{ "the named copy is current", "m1", 2, NULL, VOLUME_EXCLUSIVE, true, false,
+		  false },
+		{ "another generation outdates it", "m1", 3, NULL, VOLUME_EXCLUSIVE, false, true,
+		  false },
+		{ "so does another machine", "m2", 2, NULL, VOLUME_EXCLUSIVE, false, true, false },
+		{ "unless each machine has its own", "m2", 2, NULL, VOLUME_SHARED, false, false,
+		  false },
+		{ "a head without the volume does not", NULL, 0, NULL, VOLUME_EXCLUSIVE, false,
+		  false, false },
+		{ "unless the copy is guarded", NULL, 0, NULL, VOLUME_EXCLUSIVE, true, true,
+		  false },
+		{ "an open failover fences it", "m1", 2, "data", VOLUME_EXCLUSIVE, false, false,
+		  true },
+		{ "not that of another volume", "m1", 2, "logs", VOLUME_EXCLUSIVE, false, false,
+		  false },
+		{ "nor that of another copy", "m2", 2, "data", VOLUME_EXCLUSIVE, false, true,
+		  false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const struct volume_copy copy = { .volume = (char *)"data",
+						  .generation = 2,
+						  .guarded = cases[i].guarded };
+		struct head_volume volume = { .name = (char *)"data",
+					      .machine = (char *)cases[i].machine,
+					      .mode = (int)cases[i].mode,
+					      .generation = cases[i].generation };
+		struct open_deploy open = { .failover =
+						    (char *[]){ (char *)cases[i].failover, NULL } };
+		const struct head head = { .volumes = &volume,
+					   .n_volumes = cases[i].machine ? 1 : 0,
+					   .open = cases[i].failover ? &open : NULL };
+
+		ok(settling_is_outdated(&copy, &head, "m1") == cases[i].is_outdated &&
+			   settling_is_fenced(&copy, &head, "m1") == cases[i].is_fenced,
+		   "%s", cases[i].name);
+	}
 }
 
 static void names(void)
@@ -155,7 +237,11 @@ static void expiry(void)
 		{ "a copy that is being received stays", NULL, COPY_RECEIVING, false },
 		{ "a new partial copy stays", "2027-01-11T00:00:00.000Z", COPY_RECEIVING, false },
 		{ "an old one expires", "2027-01-09T23:59:59.000Z", COPY_RECEIVING, true },
-		{ "so does one of a wrong clock", "2028-01-10T00:00:00.000Z", COPY_RECEIVING,
+		{ "at that very time", "2027-01-10T00:00:00.000Z", COPY_RECEIVING, true },
+		{ "a clock may go back by a day", "2027-01-12T00:00:00.000Z", COPY_RECEIVING,
+		  false },
+		{ "but not further", "2027-01-12T00:00:01.000Z", COPY_RECEIVING, true },
+		{ "one of a wrong clock expires", "2028-01-10T00:00:00.000Z", COPY_RECEIVING,
 		  true },
 		{ "and one with an invalid time", "soon", COPY_RECEIVING, true },
 		{ "a snapshot never expires", "2027-01-01T00:00:00.000Z", COPY_KEPT, false },
@@ -224,6 +310,8 @@ int main(void)
 {
 	heads();
 	commands();
+	states();
+	live_copies();
 	names();
 	expiry();
 	takeovers();

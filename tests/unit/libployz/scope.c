@@ -21,6 +21,9 @@
 #define NONE "{\"name\":\"none\"," KEY "}"
 
 #define MANIFEST(ns) "{\"deploy\":\"d\",\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
+#define TAKEOVER(ns)                                                                            \
+	"{\"deploy\":\"d\",\"takeover\":{\"machine\":\"m1\"},\"manifest\":{\"namespace\":\"" ns \
+	"\",\"services\":{}}}"
 #define BRANCH(source, ns)                                    \
 	"{\"deploy\":\"d\",\"lineage\":{\"source\":\"" source \
 	"\"},\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
@@ -45,6 +48,8 @@ static const struct {
 	  "\"services\":{}}}",
 	  "root" },
 	{ SUBJECT_DEPLOY, "{\"deploy\":\"d\"}", "root" },
+	{ SUBJECT_DEPLOY, TAKEOVER("shop"), "root" },
+	{ SUBJECT_DEPLOY, TAKEOVER("system"), "root" },
 	{ SUBJECT_PLAN, "{\"manifest\":{\"namespace\":\"system\",\"services\":{}}}", "root sys" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"blog\"}", "root every shop" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"system\"}", "root sys" },

@@ -1,6 +1,7 @@
 /* Tests the plan of a deploy that takes over a Compose project on machine m2. */
 #pragma GCC diagnostic ignored "-Wunused-function"
 
+#include "lib/model/namespace/approval.h"
 #include "lib/model/namespace/takeover.h"
 #include "tests/lib/plan-rows.h"
 
@@ -101,9 +102,23 @@ static void try_takeover(const struct takeover_row *row)
 	end_world(&world);
 }
 
+static void approval(void)
+{
+	struct plan_volume volume = { .name = (char *)"data",
+				      .machine = (char *)"m2",
+				      .new_ = true };
+	const struct plan plan = { .ns = (char *)"shop", .volumes = &volume, .n_volumes = 1 };
+	_cleanup_free_ char *empty = approval_digest(&plan), *copied = NULL;
+
+	volume.source = (char *)"shop_data";
+	copied = approval_digest(&plan);
+	ok(!streq(empty, copied), "the approval of a copy does not cover an empty volume");
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_takeover(&rows[i]);
+	approval();
 	return tap_done();
 }
