@@ -39,7 +39,16 @@ static const struct deploy *record_of(const struct status *status, const char *d
 	return NULL;
 }
 
-/* Reports an open deploy that has no record, or that lost its lease before it could be closed. */
+/* Whether the deploy had ended before the heads were read. The records are read later, so one that
+ * has just ended may have closed its entry since. */
+static bool has_ended_earlier(const struct status *status, const struct deploy *record)
+{
+	return deploy_phase_is_end((enum deploy_phase)record->phase) &&
+	       record->phase != DEPLOY_UNKNOWN && !status->snapshot->mirror &&
+	       status_age_usec(status, record->at) >= STEP_DEADLINE_USEC;
+}
+
+/* Reports an open deploy that has no record, or that has ended and could not be closed. */
 static void open_problem(const struct status *status, const struct head *head,
 			 struct problem_list *problems)
 {
@@ -51,6 +60,11 @@ static void open_problem(const struct status *status, const struct head *head,
 			    OBJECT_OF(head->ns, record->deploy),
 			    next_step_new("run `ployzctl deploy sweep %s`", head->ns),
 			    "deploy %s of namespace %s lost its lease and is still open in the log",
+			    record->deploy, head->ns);
+	else if (record && has_ended_earlier(status, record))
+		problem_add(problems, PROBLEM_DEPLOY_STOPPED, OBJECT_OF(head->ns, record->deploy),
+			    next_step_new("run `ployzctl deploy sweep %s`", head->ns),
+			    "deploy %s of namespace %s has ended, but is still open in the log",
 			    record->deploy, head->ns);
 	if (!head->open || !status->records || record ||
 	    (leased && (!leased->answer || rollout_listed(leased->answer, head->open->deploy))))

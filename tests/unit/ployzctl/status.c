@@ -386,6 +386,17 @@ static void open_without_record(void)
 	head.open = &open_deploy;
 	records.count = 1;
 }
+static void open_after_end(void)
+{
+	head.open = &open_deploy;
+	deploys[1].at = (char *)"1970-01-01T01:00:00.000Z";
+	status.now_usec = 3630 * 1000000ULL;
+}
+static void open_just_before_end(void)
+{
+	open_after_end();
+	status.now_usec = 3629 * 1000000ULL;
+}
 static void open_after_lost_lease(void)
 {
 	static struct error lost = { .code = FAILURE_LEASE_LOST };
@@ -580,6 +591,10 @@ static const struct {
 	{ "an open deploy that lost its lease", open_after_lost_lease, IDLE, FINE,
 	  "deploy d2 of namespace shop lost its lease and is still open in the log; run `ployzctl "
 	  "deploy sweep shop`" },
+	{ "a deploy that could not close its entry", open_after_end, IDLE, FINE,
+	  "deploy d2 of namespace shop has ended, but is still open in the log; run `ployzctl "
+	  "deploy sweep shop`" },
+	{ "a deploy that has ended since the head was read", open_just_before_end, IDLE, FINE, "" },
 	{ "an open deploy without a record, under way", open_without_record, BUSY, FINE, "" },
 };
 
