@@ -99,10 +99,12 @@ sub stop {
 	wait_for_child;
 }
 
-# Returns whether the targets could be made.
+# Returns whether the targets could be made. Warnings are turned off only for the changed files and their copies in build/next,
+# so that ccache has the objects of the others.
 sub make {
 	my ($tree, @arguments) = @_;
-	my $output = $tree->start(qw(make -rs WARNINGS= BUILD=build), @arguments);
+	my @lenient = ('build/next/%.o', map { /^(.*)\.c$/ ? "build/$1.o" : () } keys %{ $tree->{changed} });
+	my $output = $tree->start(qw(make -rs BUILD=build), (map { "--eval=$_: WARNINGS :=" } @lenient), @arguments);
 
 	1 while <$output>;
 	return wait_for_child == 0;
