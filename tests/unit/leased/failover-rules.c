@@ -1,4 +1,5 @@
-/* Tests which volumes a failover gives up, and when their recorded copies count as gone. */
+/* Tests which volumes a failover gives up, when their copies count as gone, and which service it
+ * blames for a failure. */
 #include "leased/rollout/rollout.h"
 #include "tests/lib/words.h"
 
@@ -110,9 +111,34 @@ static void decide_copy(_unused_ const struct words *options, const char *const 
 	put(result, daemon);
 }
 
+/* Service web has failed, unless it is `waiting`. */
+static const struct row blame_rows[] = {
+	{ "a failover names the service that has failed", { "" }, "web" },
+	{ "only the first one", { "earlier=db" }, "db" },
+	{ "not one that is still starting", { "waiting" }, "" },
+	{ "another deploy names none", { "deploy" }, "" },
+};
+
+static void decide_blame(const struct words *options, _unused_ const char *const *input,
+			 struct strbuf *result)
+{
+	const enum phase_result outcome = word(options, "waiting") ? PHASE_WAIT : PHASE_FAILED;
+	struct failover_terms terms = { .machines = NULL };
+	struct deploy_request request = { .failover = word(options, "deploy") ? NULL : &terms };
+	struct deploy record = { .failed_service = xstrdup(word(options, "earlier")) };
+	struct rollout rollout = { .request = &request, .record = &record };
+	const struct candidate candidate = { .slot = &(struct plan_slot){ .service = "web" } };
+
+	if (failover_blame(&rollout, &candidate, outcome) != outcome)
+		put(result, "another result");
+	put(result, record.failed_service);
+	free(record.failed_service);
+}
+
 int main(void)
 {
 	ROWS_CHECK(volume_rows, decide_volumes);
 	ROWS_CHECK(copy_rows, decide_copy);
+	ROWS_CHECK(blame_rows, decide_blame);
 	return tap_done();
 }

@@ -10,6 +10,10 @@
 	"\"machine\":\"m1\",\"from\":\"m2\",\"from_lost\":true,\"fill\":{\"volume\":\"data\",\"machine\":\"m1\"," \
 	"\"from\":\"m1\",\"generation\":2,\"snapshot\":\"standby\"}}]}"
 #define OPTIONS { .manifest = DB, .head = DB_HEAD(1), .plan = FAILOVER }
+/* The failover also takes a volume `logs` from m2, before or after `data`. */
+#define TWO(order) { .manifest = DB, .plan = FAILOVER, .head = "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\"," \
+	"\"writer\":\"d2\",\"epoch\":3,\"open\":{\"deploy\":\"d2\",\"epoch\":3,\"failover\":[" order "]},\"volumes\":[" \
+	"{\"name\":\"data\",\"machine\":\"m2\",\"generation\":1},{\"name\":\"logs\",\"machine\":\"m2\",\"generation\":1}]}" }
 
 #define COPY(generation) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":" #generation \
 	",\"state\":\"live\",\"received\":true}]}"
@@ -35,6 +39,10 @@ static const struct script_row rows[] = {
 	{ "a machine that has the copy is not lost", OPTIONS,
 	  BEGIN("source") "< m2 volume.list " COPY(1) "\n" NO_OTHERS
 	  "fails REFUSED machine m2 answers, and has it\n= close" },
+	{ "also if it has lost a second volume", TWO("\"data\",\"logs\""),
+	  BEGIN("source") "< m2 volume.list " COPY(1) "\n" NO_OTHERS "fails REFUSED volume shop/data: machine m2 answers" },
+	{ "or the first one", TWO("\"logs\",\"data\""),
+	  BEGIN("source") "< m2 volume.list " COPY(1) "\n" NO_OTHERS "fails REFUSED volume shop/data: machine m2 answers" },
 	{ "a copy that its agentd reports as missing is lost", OPTIONS,
 	  BEGIN("source") "< m2 volume.list {}\n< m2 applied {}\n< m2 applied {}\n< m2 peers {}\n= measure" },
 	{ "a machine whose engine is down is not lost", OPTIONS,
@@ -44,6 +52,12 @@ static const struct script_row rows[] = {
 	  "fails REFUSED its meshd answers" },
 	{ "a machine that has just died is awaited", OPTIONS,
 	  BEGIN("source") SEEN(UP("m2")) "= source\ntick 1\n" SEEN(DOWN("m2")) "= measure" },
+	{ "its daemons are then asked again", OPTIONS,
+	  BEGIN("source") SEEN(UP("m2")) "tick 1\n< m2 volume.list " COPY(1) "\n" NO_OTHERS
+	  "fails REFUSED machine m2 answers, and has it" },
+	{ "a machine whose gateway answers is not lost", OPTIONS,
+	  BEGIN("source") NO_AGENT "< m2 applied {}\n! m2 applied TIMEOUT\n! m2 peers TIMEOUT\n"
+	  "fails REFUSED its routed answers" },
 	{ "a machine without daemons that a meshd reaches is not lost", OPTIONS,
 	  BEGIN("source") "tick 10\n" SEEN(UP("m2")) "fails REFUSED machine m1 reaches it" },
 	{ "without the own meshd, nothing is known", OPTIONS,
