@@ -54,6 +54,9 @@ static const struct failover_row deploy_rows[] = {
 	  "shop 3 without m1 data=before@m3>m3" },
 	{ "an old copy has the epoch of its last write", DB_LOST, "old:data:m3:2", "",
 	  "shop 3 without m1 data=old-copy@m3>m3 epoch=1" },
+	{ "a copy of unknown size still needs room", "m1; m2; m3 disk=10M", DB(""), "db.0@m1=ready",
+	  "old:data:m3:2", "unmeasured", "shop 3 without m1 data=old-copy@m3>m2 epoch=1" },
+	{ "a copy that leased would refuse is not planned", DB_LOST, STANDBY, "no-helper", "" },
 	{ "an older copy never replaces one that lacks no write", DB_LOST,
 	  STANDBY " live:data:m3:2", "", "" },
 	{ "a backup is downloaded under its id", DB_LOST, BACKUP, "backup-id",
@@ -308,6 +311,10 @@ static void edit_machines(struct loss_case *c, const char *key)
 	for (size_t i = 0; i < c->world.n_machines; i++) {
 		struct probe *probe = c->world.probes[i];
 
+		if (streq(key, "no-helper"))
+			c->listings[i].problem = xstrdup("ployz-volume does not run");
+		for (size_t j = 0; streq(key, "unmeasured") && j < c->listings[i].n_copies; j++)
+			c->listings[i].copies[j].bytes = -1;
 		if (streq(key, "older"))
 			c->listings[i].promotes = false;
 		if (streq(key, "image-volume"))
