@@ -84,6 +84,7 @@ static inline void loss_case_begin(struct loss_case *c, const char *machines, co
 	struct head *head = NULL;
 
 	make_world(world, machines);
+	assert(world->n_machines && world->n_machines <= MACHINES_MAX);
 	commit_other(world, manifest, running);
 	head = world->other_heads[0];
 	for (size_t i = 0; i < head->n_volumes; i++)

@@ -1,4 +1,4 @@
-/* Tests the deploys that placerd plans for `failover`, and what it says of the data that is lost.
+/* Tests the deploys that placerd plans for `failover`, and its reports of the data that is lost.
  */
 #include "tests/lib/losses.h"
 

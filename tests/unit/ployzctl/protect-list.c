@@ -221,7 +221,7 @@ static void add_machines(const struct words *options, struct status *status,
 			json_array_append_new(seats, json_pack("{s:s,s:s}", "machine", member->id,
 							       "public_key", key));
 	}
-	if (stores)
+	if (stores && status->observed)
 		json_object_set_new(status->observed->answer, "quorum",
 				    json_pack("{s:O}", "seats", seats));
 	json_decref(seats);
