@@ -62,7 +62,7 @@ struct verb_options {
 #define OPTION_WHY(kept) SHARED_OPTION("why", CONFIG_STRING, why, "TEXT", "reason, " kept)
 #define OPTION_DRY_RUN(note) SHARED_OPTION("dry-run", CONFIG_BOOL, dry_run, NULL, note)
 #define OPTION_VERBOSE(note) SHARED_OPTION("verbose", CONFIG_BOOL, verbose, NULL, note " (-v)")
-/* Every verb that takes a namespace's lease has this one; follow_new() asserts that. */
+/* Every verb that takes a namespace's lease has this one; follow.c asserts that. */
 #define OPTION_WAIT                                              \
 	SHARED_OPTION("wait", CONFIG_DURATION, wait, "DURATION", \
 		      "wait this long for a lease that another deploy holds, such as 10m")

@@ -391,8 +391,8 @@ static struct release *release_of_revision(const char *ns, int64_t revision)
 	abort();
 }
 
-int follow_run(_unused_ struct ployzctl *ctl, const struct follow_options *options,
-	       struct deploy **ret_record)
+int follow_submit(_unused_ struct ployzctl *ctl, const struct follow_options *options,
+		  struct deploy **ret_record)
 {
 	struct deploy_request request = *options->request;
 	_cleanup_(release_freep) struct release *earlier =

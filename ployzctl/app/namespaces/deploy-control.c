@@ -33,7 +33,7 @@ int verb_deploy_attach(struct ployzctl *ctl, const struct command *command)
 		return await_report(ctl, NULL);
 	options.ns = records.count ? records.items[0]->ns : NULL;
 	options.machine = ctl->machine;
-	return follow_run(ctl, &options, NULL);
+	return follow_attach(ctl, &options, NULL);
 }
 
 /* --- cancel */
@@ -79,7 +79,7 @@ static int await_cancellation(struct ployzctl *ctl, const char *deploy, const st
 			session_json(&deploy_schema, record);
 		return report_end(ctl, record);
 	}
-	code = follow_run(ctl, &options, &last);
+	code = follow_attach(ctl, &options, &last);
 	if (!last || !deploy_phase_is_end((enum deploy_phase)last->phase))
 		return code;
 	return report_end(ctl, last);

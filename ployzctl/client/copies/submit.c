@@ -27,7 +27,7 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 							   ? VERB_SNAPSHOT
 							   : NULL),
 			      id);
-	code = follow_run(ctl, &options, &record);
+	code = follow_submit(ctl, &options, &record);
 	request->deploy = NULL;
 	return (struct submitted){
 		.code = code,

@@ -211,7 +211,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 	if (!ctl->options.json)
 		terminal_line(stderr, "deploy %s", deploy);
 	snprintf(task->deploy, sizeof(task->deploy), "%s", deploy);
-	return follow_run(ctl, &options, ret_record);
+	return follow_submit(ctl, &options, ret_record);
 }
 
 /* Returns the exit code of a committed deploy, which is `code` so far. */

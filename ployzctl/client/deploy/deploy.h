@@ -193,9 +193,10 @@ struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
  * or NULL; it is valid until the follow is freed. */
 typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *userdata);
-/* Submits the request, and follows the deploy to its end. `fn` is called once. */
-struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
-			  void *userdata);
+/* Submits the request or, without one, attaches to the running deploy. Then follows the deploy to
+ * its end. `fn` is called once. */
+struct follow *follow_submit_or_attach(struct ployzctl *ctl, const struct follow_options *options,
+				       follow_fn fn, void *userdata);
 /* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */
 const struct failure *follow_failure(const struct follow *follow);
 /* Whether no deploy is running, because the request waits for the lease. */
@@ -207,15 +208,19 @@ void follow_free(struct follow *follow);
 /* --- follow-chain.c: a deploy, and the restarts of its `followers` */
 
 struct follow_chain;
-/* Like follow_new(), but `fn` is called after the restarts. */
-struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_options *options,
-				      follow_fn fn, void *userdata);
+/* Like follow_submit_or_attach(), but `fn` is called after the restarts. */
+struct follow_chain *follow_chain_submit_or_attach(struct ployzctl *ctl,
+						   const struct follow_options *options,
+						   follow_fn fn, void *userdata);
 const struct follow *follow_chain_first(const struct follow_chain *chain);
 void follow_chain_free(struct follow_chain *chain);
-/* Follows one chain, and blocks until it ends. Returns the exit code. *ret_record, which the
- * caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
-int follow_run(struct ployzctl *ctl, const struct follow_options *options,
-	       struct deploy **ret_record);
+/* Submits the request, and blocks until its chain ends. Returns the exit code. *ret_record, which
+ * the caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
+int follow_submit(struct ployzctl *ctl, const struct follow_options *options,
+		  struct deploy **ret_record);
+/* The same for a deploy that is already running; `options` has no request. */
+int follow_attach(struct ployzctl *ctl, const struct follow_options *options,
+		  struct deploy **ret_record);
 
 /* --- revisions.c: revisions of a namespace and their releases */
 

@@ -89,7 +89,7 @@ static void follow_restart(struct follow_chain *chain, const char *id,
 	struct follow *follow = NULL;
 
 	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
-	follow = follow_new(ctl, &options, on_restarted, chain);
+	follow = follow_submit_or_attach(ctl, &options, on_restarted, chain);
 	*array_add(chain->restarts, chain->n_restarts) = follow;
 	if (!chain->shared)
 		follow_take_signals(follow);
@@ -142,8 +142,9 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 	follow_next(chain, record);
 }
 
-struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_options *options,
-				      follow_fn fn, void *userdata)
+struct follow_chain *follow_chain_submit_or_attach(struct ployzctl *ctl,
+						   const struct follow_options *options,
+						   follow_fn fn, void *userdata)
 {
 	struct follow_chain *chain = xmalloc(sizeof(*chain));
 
@@ -156,7 +157,7 @@ struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_
 					.report = options->report,
 					.absent = options->absent,
 					.last = options->last };
-	chain->first = follow_new(ctl, options, on_ended, chain);
+	chain->first = follow_submit_or_attach(ctl, options, on_ended, chain);
 	return chain;
 }
 
@@ -189,19 +190,33 @@ static void on_result(int exit_code, _unused_ const struct deploy *record, void 
 	*(struct result *)userdata = (struct result){ true, exit_code };
 }
 
-int follow_run(struct ployzctl *ctl, const struct follow_options *options,
-	       struct deploy **ret_record)
+static int await_chain(struct ployzctl *ctl, const struct follow_options *options,
+		       struct deploy **ret_record)
 {
 	struct result result = { .done = false };
 	struct follow_chain *chain = NULL;
 
 	if (ctl->ended)
 		return ctl->exit_code;
-	chain = follow_chain_new(ctl, options, on_result, &result);
+	chain = follow_chain_submit_or_attach(ctl, options, on_result, &result);
 	if (await_flag(ctl, &result.done) < 0)
 		result.code = ctl->exit_code;
 	else if (ret_record)
 		*ret_record = chain->record ? codec_copy(&deploy_schema, chain->record) : NULL;
 	follow_chain_free(chain);
 	return result.code;
+}
+
+int follow_submit(struct ployzctl *ctl, const struct follow_options *options,
+		  struct deploy **ret_record)
+{
+	assert(options->request);
+	return await_chain(ctl, options, ret_record);
+}
+
+int follow_attach(struct ployzctl *ctl, const struct follow_options *options,
+		  struct deploy **ret_record)
+{
+	assert(!options->request);
+	return await_chain(ctl, options, ret_record);
 }

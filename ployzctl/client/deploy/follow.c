@@ -1,4 +1,5 @@
-/* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
+/* Submits a deploy or attaches to one, and shows its progress until it ends. It polls leased while
+ * no progress arrives. */
 #include "lib/bus/head-decode.h"
 #include "ployzctl/client/deploy/brief.h"
 
@@ -552,8 +553,8 @@ static void open_display(struct follow *f, bool plan)
 		timer_arm(f->tick, TICK_USEC);
 }
 
-struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
-			  void *userdata)
+struct follow *follow_submit_or_attach(struct ployzctl *ctl, const struct follow_options *options,
+				       follow_fn fn, void *userdata)
 {
 	struct follow *f = xcalloc(1, sizeof(*f));
 

@@ -22,5 +22,5 @@ int sweep_run(struct ployzctl *ctl, char *ns, bool shared)
 		.shared = shared,
 	};
 
-	return follow_run(ctl, &options, NULL);
+	return follow_submit(ctl, &options, NULL);
 }

@@ -187,7 +187,7 @@ static void watch(struct drain_job *job, const struct deploy_request *request)
 		terminal_line(stderr, "%s: %sdeploy %s", job->first->ns,
 			      request ? "" : "waiting for the earlier ", job->deploy);
 	job->state = DRAIN_BUSY;
-	job->follow = follow_chain_new(ctl, &options, on_ended, job);
+	job->follow = follow_chain_submit_or_attach(ctl, &options, on_ended, job);
 }
 
 /* --- planning */
