@@ -12,8 +12,9 @@ static void *decode(const struct codec_schema *schema, const char *text)
 	struct failure failure = FAILURE_INIT;
 	void *object = NULL;
 
-	for (char *p = json; p && (p = strchr(p, '\''));)
-		*p = '"';
+	for (char *p = json; p && *p; p++)
+		if (*p == '\'')
+			*p = '"';
 	if (json && codec_parse(schema, json, strlen(json), CODEC_LENIENT, &object, &failure) < 0) {
 		printf("Bail out! %s: %s: %s\n", text, failure.path ?: "", failure.message);
 		exit(1);
