@@ -5,6 +5,7 @@
 
 #define FILE_NAME "takeover.shop.json"
 #define COPY "ployz.shop.data.6"
+#define NEIGHBOUR "news.web.0.d7"
 #define DONE "\"state\":\"done\""
 #define AS_BEFORE "running always, running unless-stopped, exited no, running always"
 #define STOPPED "exited no, exited unless-stopped, exited no, running always"
@@ -132,6 +133,8 @@ static void stopping(void)
 	begin();
 	engine.hold = "/app/stop";
 	has_part(stop_by(&d1, false), "\"running\"", "the stop is not done while a container runs");
+	ok(awaited("/app/stop")->options.timeout_usec > ENGINE_USEC,
+	   "which gets its own grace period");
 	ok(state_exists(FILE_NAME), "the order is on the disk by then");
 	is(engine_state("db"), "running", "a dependency waits");
 	engine.hold = NULL;
@@ -171,8 +174,20 @@ static void refusals(void)
 		 "a failed stop is reported");
 	close_deploy(false);
 	is_project(AS_BEFORE, "and undone");
+	world_end();
+
+	begin();
+	write_head(&d1, false, NULL, "");
+	heads_read(agentd->heads, "shop");
+	pass(SECOND);
 	stop_by(&d1, false);
-	is_project(AS_BEFORE, "a closed deploy stops nothing");
+	is_asked("/stop", 0, "a closed deploy stops nothing, even with its lock");
+	world_end();
+
+	stopped();
+	engine.refuse = "/app/start";
+	has_part(order(&d1, ""), "\"failed\",\"reason\":\"cannot start container app",
+		 "a failed start is reported");
 	world_end();
 }
 
@@ -219,9 +234,28 @@ static void started(void)
 	pass(3 * SECOND);
 }
 
+/* An instance of another namespace. */
+static void start_neighbour(void)
+{
+	const uint64_t opened =
+		store_put(STREAM_INTENT, "ployz.v1.intent.namespace.news",
+			  "{\"namespace\":\"news\",\"writer\":\"d7\",\"epoch\":1,\"generation\":1,"
+			  "\"open\":{\"deploy\":\"d7\",\"epoch\":1,\"generation\":1}}");
+	_cleanup_free_ char *d7 =
+		xasprintf("'namespace':'news','epoch':1,'deploy':'d7','generation':1,'opened':%llu",
+			  (unsigned long long)opened);
+
+	ask(SUBJECT_AGENT_LOCK, "{%s,'holder':'m1','reserve':{}}", d7);
+	ask(SUBJECT_AGENT_START,
+	    "{%s,'instance':'" NEIGHBOUR "','slot':0,'service':{'name':'web','image':'x'," RUNNING
+	    "}}",
+	    d7);
+}
+
 static void outcomes(void)
 {
 	started();
+	start_neighbour();
 	is(engine_state(WEB), "running", "a candidate runs on its copy");
 	engine.hold = "DELETE";
 	close_deploy(false);
@@ -230,6 +264,7 @@ static void outcomes(void)
 	pass(5 * SECOND);
 	is_project(AS_BEFORE, "and then runs again without an order");
 	ok(!engine_find(WEB) && discarded, "the candidate and its copy are deleted");
+	is(engine_state(NEIGHBOUR), "running", "the instance of another deploy stays");
 	world_end();
 
 	stopped();
@@ -295,6 +330,7 @@ static void holder_dies(void)
 	store.away = true;
 	pass(2 * LOCK_TERM_USEC);
 	is_project(STOPPED, "a silent store starts nothing");
+	lacks_part(problems_after(1), "has lost the outcome", "and has lost nothing");
 	store.away = false;
 	engine.refuse = "/app/start";
 	open_deploy(&d2, NULL, "");
