@@ -20,6 +20,10 @@ derived_keys() { # derived_keys old|new
 	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|follow_addresses|sticky)"' | sort -u | xargs
 }
 
+branch_secrets() {
+	new --json ns manifest staging | grep -o '"secret":"[^"]*"' | cut -d '"' -f 4
+}
+
 mkdir "$work/shop"
 echo PASSWORD=one >"$work/shop/.env"
 cat >"$work/shop/compose.yaml" <<'END'
@@ -56,9 +60,15 @@ ok 'it deploys the project, with a further service' new deploy
 is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
 run new deploy --namespace staging
 exits 0 "it deploys to the release's branch"
-is "$(new --json ns manifest staging | grep -o '"secret":"[^"]*"')" '"secret":"ployz-branch-env-web"' '  which keeps its values'
-like "$(old deploy --namespace staging 2>&1)" 'this ployzctl is too old' "the release's client cannot replace them"
-ok '  but it can scale the branch' old scale staging/web=2
+is "$(branch_secrets)" ployz-branch-env-web '  which keeps its values'
+run old deploy --namespace staging
+if release_has values; then
+	exits 0 "the release's client deploys to the branch"
+else
+	like "$out$err" 'this ployzctl is too old' "the release's client is refused for the branch"
+fi
+is "$(branch_secrets)" ployz-branch-env-web '  and does not replace its values'
+ok '  it can scale the branch' old scale staging/web=2
 ok '  and remove it' old ns rm staging --volumes --yes
 while read -r command <&4; do
 	# shellcheck disable=SC2086 # the words of the command
@@ -80,8 +90,14 @@ machine drain m2
 END
 ok "the release's \`status\` finds no problem" within 60 old status
 ok 'this tree then finds no change' new plan
-is "$(derived_keys old)" '' 'the stored manifest has none of the keys'
 echo PASSWORD=three >"$work/shop/.env"
-ok 'the release deploys a change' old deploy
-is "$(derived_keys old)" '' '  which locks out no other release'
+if release_has derived; then
+	is "$(derived_keys old)" "$KEYS" 'the release reads the derived keys'
+	ok 'the release deploys a change' old deploy
+	is "$(derived_keys new)" "$KEYS" '  and derives the same keys'
+else
+	is "$(derived_keys old)" '' 'the stored manifest has none of the keys'
+	ok 'the release deploys a change' old deploy
+	is "$(derived_keys old)" '' '  which locks out no other release'
+fi
 done_testing

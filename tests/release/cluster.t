@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 800 s; needs: clients package
+# test: long, 900 s; needs: clients package
 # Three machines with systemd and Docker get the release's package, form a cluster, and are upgraded to this tree's
 # package by `ployzctl upgrade run`, one at a time and under requests.
 #
@@ -16,6 +16,7 @@
 . tests/release/views.sh
 . tests/release/copies.sh
 . tests/release/unattended.sh
+. tests/release/format6.sh
 
 MEMBERS='m1 m2 m3'
 # The release 6075a18a gave no key to a machine that joined. `status` reports that until the operator acts.

@@ -11,7 +11,8 @@ use Release;
 
 my $work = tempdir(CLEANUP => 1);
 my $sources = sources($ENV{RELEASE});
-my @daemons = grep { $_ ne 'ployzctl' } map { s{.*/}{}r } glob "$OLD/*";
+# The script open-store has no options, and only the programs of its own build run it.
+my @daemons = grep { $_ ne 'ployzctl' && $_ ne 'open-store' } map { s{.*/}{}r } glob "$OLD/*";
 # In a release without a package only `ployzctl dev` starts the daemons, so nothing depends on their defaults.
 my $packaged = -d "$ENV{RELEASE}/debian";
 

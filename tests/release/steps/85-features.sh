@@ -118,7 +118,12 @@ else
 	run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
 	exits 6 "nor does this tree's leased"
 fi
-like "$out$err" 'does not know its key manifest.services.web.test_key' 'it names the key'
+if release_has derived; then
+	# This ployzctl passes an unknown key on, so the refusal is that of leased.
+	like "$err" 'services.web.test_key needs feature test-feature, which machine m2 lacks' 'it names the key'
+else
+	like "$out$err" 'does not know its key manifest.services.web.test_key' 'it names the key'
+fi
 is "$(containers keyed)" "$keyed" 'no refused command has touched the instance'
 
 ok 'a manifest without the key replaces the revision' ctl m1 --machine m2 deploy -f /root/plain.yaml
