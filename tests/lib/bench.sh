@@ -121,15 +121,20 @@ boot_ms() {
 }
 
 # at_most WHAT VALUE LIMIT: reports a value above the limit, and makes `bench_end FIGURES…` fail. at_least does so for
-# a value below it.
+# a value below it. A short form (tests/cluster/bench) sets NO_LIMITS, which turns both off, because times and sizes
+# mean nothing in a small run beside other tests.
 at_most() {
-	bench_ordered "$2" "$3" && return
-	echo "missed: $1 is $2, and $3 is allowed"
-	bench_missed=yes
+	[ -n "${NO_LIMITS-}" ] || bench_ordered "$2" "$3" || bench_miss "$1 is $2, and $3 is allowed"
 }
 at_least() {
-	bench_ordered "$3" "$2" && return
-	echo "missed: $1 is $2, and $3 is required"
+	[ -n "${NO_LIMITS-}" ] || bench_ordered "$3" "$2" || bench_miss "$1 is $2, and $3 is required"
+}
+# expect_none WHAT COUNT: the same for a count of wrong results, such as lost writes. It also applies in a short form.
+expect_none() {
+	[ "$2" = 0 ] || bench_miss "$1 is $2, and 0 is allowed"
+}
+bench_miss() {
+	echo "missed: $1"
 	bench_missed=yes
 }
 bench_ordered() { # bench_ordered LOW HIGH: false also if one is no number.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # test: gate, 5 s
 # The table of docs/performance.md is the one that `make bench-all` prints for the recorded figures. make is faked, so
-# nothing is measured.
+# nothing is measured. A benchmark that checks correctness has a short form.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -33,4 +33,26 @@ unlike "$out" 'bench-deploy|Deploys' 'a benchmark that has not run is left out'
 
 echo 'lan mbit_s=499' >"$work/slow"
 like "$(perl tests/bench/table.pl "$work/slow")" '499 Mbit/s .* \*\*missed\*\*' 'a figure below its limit is marked'
+
+# --- short forms
+
+# These check only what their measurement needs, such as the success of a command.
+ONLY_MEASURE='all deploy describe dns exec filter footprint instructions lan lease overhead peers reach release rivals ship
+	status stream wan'
+# tests/program/ployzctl/compose-limits.t and tests/cluster/mesh/mesh-fleet.t make the checks of these.
+CHECKED_ELSEWHERE='compose fleet'
+# shellcheck disable=SC2086 # lists of names
+is "$({ printf '%s\n' $ONLY_MEASURE $CHECKED_ELSEWHERE && basename -s .t tests/cluster/bench/*.t; } | sort | xargs)" \
+	"$(find tests/bench -type f ! -name '*.*' -printf '%f\n' | sort | xargs)" \
+	'each benchmark has a short form in tests/cluster/bench, or is listed here as needing none'
+
+short_run() { # short_run CHECKS: runs the checks as a benchmark does in its short form.
+	run env NO_LIMITS=yes sh -c ". tests/lib/bench.sh; $1; bench_end figures"
+}
+short_run 'at_most ms 2 1; at_least rate 1 2; expect_none lost 0'
+exits 0 'a short form ignores the limits'
+short_run 'expect_none lost 1'
+exits 1 'it fails for a wrong result'
+run env -u NO_LIMITS sh -c '. tests/lib/bench.sh; at_most ms 2 1; at_least rate 1 2; bench_end figures'
+is "$code $(echo "$out" | grep -c '^missed: ')" '1 2' 'a whole run fails for its limits'
 done_testing
