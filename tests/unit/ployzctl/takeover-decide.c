@@ -373,8 +373,8 @@ static void try_data(const struct data_row *row)
 	translate(&project, row->file);
 	if (!project.manifest)
 		*remarks = compose_lines(&project.compose.errors);
-	else if (takeover_decide_data(&project, &failure) < 0)
-		strv_push(remarks, xstrdup(failure.message));
+	else if (takeover_decide_data(&project, &failure) != 0)
+		strv_push(remarks, xstrdup(failure.message ?: "no message"));
 	else
 		result = describe(&project);
 	is(result, row->result, row->name);
