@@ -37,9 +37,12 @@ static inline json_t *json_of(const char *quoted)
 {
 	_cleanup_free_ char *text = xstrdup(quoted);
 
-	for (char *at = text; at && (at = strchr(at, '\''));)
-		*at = '"';
-	return text ? json_loads(text, 0, NULL) : NULL;
+	if (!text)
+		return NULL;
+	for (char *at = text; *at; at++)
+		if (*at == '\'')
+			*at = '"';
+	return json_loads(text, 0, NULL);
 }
 
 /* A secret of the namespace shop. Each character of `versions` is the time of a version, as a

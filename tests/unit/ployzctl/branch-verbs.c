@@ -444,7 +444,8 @@ static void failed_requests(void)
 	survives_failures("rollback pr", "pr", OWN("second", "info"));
 	remove_namespace("pr", true);
 	set_secret("pr/compose-secret-file", "own-file");
-	survives_failures("branch shop pr --env-file own.env --copy-secrets", "pr", OWN("own", "info"));
+	survives_failures("branch shop pr --env-file own.env --copy-secrets", "pr",
+			  OWN("own", "info"));
 	cluster_end();
 }
 
