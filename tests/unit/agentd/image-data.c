@@ -16,12 +16,17 @@ static void scan(const char *step)
 	pass(1000);
 }
 
-static void start(const struct deploy_of *deploy)
+static void start_with(const struct deploy_of *deploy, const char *more)
 {
 	ask(SUBJECT_AGENT_START,
 	    "{%s,'instance':'shop.web.0.%s','slot':0,'unmounted':['/v'],"
-	    "'service':{'name':'web','image':'x'," RUNNING "}}",
-	    command(deploy), deploy->id);
+	    "'service':{'name':'web','image':'x'," RUNNING "%s}}",
+	    command(deploy), deploy->id, more);
+}
+
+static void start(const struct deploy_of *deploy)
+{
+	start_with(deploy, "");
 }
 
 static void begin(void)
@@ -95,6 +100,54 @@ static void removal(const char *step, bool stays, const char *name)
 	machine_end();
 }
 
+/* The deploy removes its own candidate, and a later one removes the resumed instance. */
+static void failed_deploy(void)
+{
+	struct deploy_of d3 = { "d3", 7, 0 };
+
+	begin();
+	ask_ref(SUBJECT_AGENT_STOP, &d2, WEB);
+	start(&d2);
+	scan(WRITTEN);
+	ask_ref(SUBJECT_AGENT_REMOVE, &d2, NEXT);
+	ask_ref(SUBJECT_AGENT_RESUME, &d2, WEB);
+	pass(3 * SECOND);
+	is(engine_state(NEXT), "none", "a failed deploy removes the container that has inherited");
+	ask_unlock(&d2);
+	write_head(&d3, false, "d3", "");
+	ask_ref(SUBJECT_AGENT_REMOVE, &d3, WEB);
+	pass(3 * SECOND);
+	is(engine_state(WEB), "none", "  a later one removes the old container");
+	ok(strv_contains(engine.volumes, FIRST), "  and the data stays");
+	machine_end();
+}
+
+static void committed_replacement(bool stops_first, const char *name)
+{
+	begin();
+	if (stops_first)
+		ask_ref(SUBJECT_AGENT_STOP, &d2, WEB);
+	start_with(&d2, stops_first ? "" : ",'update':'start-first'");
+	scan(WRITTEN);
+	if (!stops_first)
+		scan(AS_BUILT);
+	pass(3 * SECOND);
+	write_head(&d2, false, "d2", "web/0/" NEXT "/d2");
+	ask_unlock(&d2);
+	ask_ref(SUBJECT_AGENT_REMOVE, &d2, WEB);
+	pass(3 * SECOND);
+	if (stops_first) {
+		const struct deploy_of d3 = { "d3", 7, 0 };
+
+		write_head(&d3, false, "d3", "");
+		ask_ref(SUBJECT_AGENT_REMOVE, &d3, NEXT);
+		pass(3 * SECOND);
+		is(engine_state(NEXT), "none", "a committed replacement is removed");
+	}
+	ok(strv_contains(engine.volumes, FIRST) == stops_first, "%s", name);
+	machine_end();
+}
+
 static void lost_container(void)
 {
 	begin();
@@ -116,6 +169,9 @@ int main(void)
 	removal(AS_BUILT, false, "an unchanged directory is deleted with its container");
 	removal(WRITTEN, true, "a written one stays");
 	removal(FULL, true, "and so does one that cannot be scanned");
+	failed_deploy();
+	committed_replacement(true, "  and the data that it has inherited stays");
+	committed_replacement(false, "start-first gives the data up with the old container");
 	lost_container();
 	return tap_done();
 }

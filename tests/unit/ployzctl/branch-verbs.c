@@ -300,6 +300,33 @@ static void rollbacks(void)
 	cluster_end();
 }
 
+static void rollback_with_both_kinds(void)
+{
+	begin_shop();
+	should("branch shop pr --env-file own.env --env web/KEY=readable");
+	write_file(".env", DOTENV("debug"));
+	should("deploy --namespace pr");
+	set_secret("pr/ployz-branch-env", "KEY=second\n");
+	should("rollback pr");
+	gets("pr", "web KEY=readable\n");
+	gets("pr", "web URL=pg://readable@canary.db/shop\n");
+	cluster_end();
+}
+
+/* Only a deploy of the files can give the branch's value to an image. */
+static void own_image(void)
+{
+	begin_branch();
+	set_secret("pr/ployz-branch-env", "TAG=2\n");
+	should("deploy --namespace pr");
+	check_part(cluster.last_request, "site:2", true, "the request");
+	should("branch pr child");
+	set_secret("pr/ployz-branch-env", "TAG=3\n");
+	should("deploy --namespace pr");
+	should("rollback pr");
+	cluster_end();
+}
+
 static void values_after_the_branch(void)
 {
 	begin_shop();
@@ -734,6 +761,8 @@ int main(void)
 {
 	later_deploys();
 	rollbacks();
+	rollback_with_both_kinds();
+	own_image();
 	values_after_the_branch();
 	branch_of_branch();
 	read_only_key();
