@@ -258,6 +258,7 @@ static void later_deploys(void)
 	should("deploy --namespace pr");
 	unsetenv("KEY");
 	prints("shared with shop: MODE, NAME\n");
+	stores("pr", "compose-env-web:", false);
 	is_branch_with("pr", OWN("own", "debug"));
 	should("deploy --namespace pr");
 	omits("stored");
