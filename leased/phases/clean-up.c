@@ -35,8 +35,7 @@ enum phase_result phase_confirm_poll(struct rollout *r)
 	r->confirmation = confirmation_new(r, &wanted);
 	if (r->confirmation)
 		return confirmation_poll(r->confirmation);
-	failure_set(&failure, FAILURE_NO_QUORUM,
-		    "run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
+	failure_set(&failure, FAILURE_NO_QUORUM, NEXT_SWEEP,
 		    "cannot remove the replaced instances: the list of machines is not up to date");
 	if (rollout_may_retry(r, &failure))
 		return PHASE_WAIT;
@@ -121,14 +120,12 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 	r->cleaned = true;
 	if (n_omitted)
 		return rollout_failf(
-			r, FAILURE_CLEANUP_PENDING,
-			"run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
+			r, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
 			"cannot remove %zu replaced instance%s: machine %s does not answer",
 			n_omitted, n_omitted == 1 ? "" : "s", omitted);
 	if (machine)
 		return rollout_failf(
-			r, FAILURE_CLEANUP_PENDING,
-			"run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
+			r, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
 			"cannot determine which instances deploy %s left on machine %s: they were "
 			"not recorded, and the machine does not answer",
 			r->previous->deploy, machine);

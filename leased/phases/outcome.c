@@ -61,8 +61,7 @@ static void count_left(struct rollout *r)
 {
 	if (!r->record->n_left || failure_is_set(&r->failure))
 		return;
-	failure_set(&r->failure, FAILURE_CLEANUP_PENDING,
-		    "run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
+	failure_set(&r->failure, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
 		    "cannot remove %s on machine %s: %s", r->record->left[0].instance,
 		    r->record->left[0].machine,
 		    r->record->left[0].reason ? r->record->left[0].reason : "no answer");

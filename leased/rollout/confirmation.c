@@ -123,8 +123,7 @@ static enum phase_result expired(struct confirmation *confirmation, const struct
 
 	return rollout_failf(
 		confirmation->rollout, FAILURE_CLEANUP_PENDING,
-		"fix the error shown by `ployzctl status`, then run `ployzctl deploy sweep` "
-		"or " NEXT_DEPLOY,
+		"fix the error shown by `ployzctl status`, then " NEXT_SWEEP,
 		"cannot remove the replaced instances: %s on machine %s has not confirmed %s: %s",
 		subjects[item->subject].owner, item->machine, wanted,
 		item->last.message ? item->last.message : "it did not answer");

@@ -50,8 +50,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 		record->revision = next->revision;
 		record->sequence = (int64_t)sequence;
 		record->changed = true;
-		failure_set(&failure, FAILURE_CLEANUP_PENDING,
-			    "run `ployzctl deploy sweep` to finish the clean-up",
+		failure_set(&failure, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
 			    "deploy %s committed revision %lld, but its clean-up is pending",
 			    record->deploy, (long long)next->revision);
 	} else {

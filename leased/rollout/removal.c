@@ -250,9 +250,8 @@ static void describe(const struct removal *removal, struct failure *ret)
 		strbuf_printf(&names, "%s%s on machine %s", names.size ? ", " : "", item->instance,
 			      item->machine);
 	}
-	failure_set(ret, FAILURE_CLEANUP_PENDING,
-		    "run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
-		    "cannot remove %s: %s", names.text ? names.text : "",
+	failure_set(ret, FAILURE_CLEANUP_PENDING, NEXT_SWEEP, "cannot remove %s: %s",
+		    names.text ? names.text : "",
 		    last && last->last.message ? last->last.message : "no answer");
 }
 

@@ -25,6 +25,7 @@ enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code,
 				const char *format, ...) _printf_(4, 5);
 #define NEXT_SERVICE \
 	"correct the service, or the machine if `ployzctl doctor` names it, then " NEXT_DEPLOY
+#define NEXT_SWEEP "run `ployzctl deploy sweep` to finish the clean-up"
 #define NEXT_CRASH "correct what makes the process exit, then " NEXT_DEPLOY
 /* For a message that ends in a reason from agentd. `step` is agentd's own hint, or NULL. `hint`
  * applies if there is none, and no disk is full. */

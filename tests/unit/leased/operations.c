@@ -15,6 +15,7 @@
 #define LINEAGE ",\"lineage\":{\"source\":\"live\",\"volumes\":[" FILL "]}"
 #define CAPTURE ",\"capture\":{\"volumes\":[\"data\"],\"name\":\"n\",\"yields\":true}"
 #define ALWAYS "running idle empty"
+#define BACK "repeat this rollback, or roll back to another revision"
 #define AGAIN "run the command again"
 
 /* `pre_deploy` has the situations in which the command runs; NULL: the verb starts no service. */
@@ -27,8 +28,8 @@ static const struct row {
 	{ "scale-scheduled", "", "idle", "", AGAIN },
 	{ "remove", "", NULL, "", AGAIN },
 	{ "takeover", "", ALWAYS, "", "deploy again" },
-	{ "rollback", "", ALWAYS, "page consent", "repeat the rollback" },
-	{ "rollback", FILLS, ALWAYS, "page consent", "repeat the rollback" },
+	{ "rollback", "", ALWAYS, "page consent", BACK },
+	{ "rollback", FILLS, ALWAYS, "page consent", BACK },
 	{ "restore", FILLS, "", "redeploys", AGAIN },
 	{ "sweep", "", NULL, "", AGAIN },
 	{ "migrate", RELOCATION, "", "redeploys", AGAIN },

@@ -106,7 +106,8 @@ static void test_refusal_step(void)
 	_cleanup_free_ char *text = refusal_of("rollback", "wait, then " NEXT_DEPLOY);
 
 	is(text,
-	   "ployzctl: cannot roll back namespace shop: no room; wait, then repeat the rollback\n",
+	   "ployzctl: cannot roll back namespace shop: no room; wait, then repeat this rollback, "
+	   "or roll back to another revision\n",
 	   "a refused rollback does not advise a deploy");
 }
 
