@@ -39,13 +39,16 @@ static const struct deploy *record_of(const struct status *status, const char *d
 	return NULL;
 }
 
-/* Whether the deploy had ended before the heads were read. The records are read later, so one that
- * has just ended may have closed its entry since. */
+/* Whether the deploy had ended well before the heads were read. The records are read later, so one
+ * that has just ended may have closed its entry since. */
 static bool has_ended_earlier(const struct status *status, const struct deploy *record)
 {
+	uint64_t at_usec = 0;
+
 	return deploy_phase_is_end((enum deploy_phase)record->phase) &&
-	       record->phase != DEPLOY_UNKNOWN && !status->snapshot->mirror &&
-	       status_age_usec(status, record->at) >= STEP_DEADLINE_USEC;
+	       record->phase != DEPLOY_UNKNOWN && !status->snapshot->mirror && record->at &&
+	       time_parse(record->at, &at_usec) == 0 &&
+	       at_usec + STEP_DEADLINE_USEC <= status->asked_usec;
 }
 
 /* Reports an open deploy that has no record, or that has ended and could not be closed. */

@@ -390,12 +390,18 @@ static void open_after_end(void)
 {
 	head.open = &open_deploy;
 	deploys[1].at = (char *)"1970-01-01T01:00:00.000Z";
-	status.now_usec = 3630 * 1000000ULL;
+	status.asked_usec = status.now_usec = 3630 * 1000000ULL;
 }
 static void open_just_before_end(void)
 {
 	open_after_end();
-	status.now_usec = 3629 * 1000000ULL;
+	status.asked_usec = 3629 * 1000000ULL;
+	status.now_usec = 3700 * 1000000ULL;
+}
+static void open_with_slow_clock(void)
+{
+	open_after_end();
+	status.asked_usec = status.now_usec = 3500 * 1000000ULL;
 }
 static void open_after_lost_lease(void)
 {
@@ -595,6 +601,8 @@ static const struct {
 	  "deploy d2 of namespace shop has ended, but is still open in the log; run `ployzctl "
 	  "deploy sweep shop`" },
 	{ "a deploy that has ended since the head was read", open_just_before_end, IDLE, FINE, "" },
+	{ "a deploy whose end is in the future of this clock", open_with_slow_clock, IDLE, FINE,
+	  "" },
 	{ "an open deploy without a record, under way", open_without_record, BUSY, FINE, "" },
 };
 
