@@ -42,7 +42,8 @@ static void on_stored(enum stream_outcome outcome, _unused_ uint64_t sequence,
 		timer_arm(ended->retry_timer, STORE_AGAIN_USEC);
 }
 
-/* Replaces only an unfinished record, because another holder may have closed the deploy. */
+/* Writes only where the record is unfinished or absent, because another holder may have closed the
+ * deploy. */
 static void on_last(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
 	struct ended *ended = userdata;
@@ -51,9 +52,9 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	ended->request = NULL;
 	if (failure) {
 		timer_arm(ended->retry_timer, STORE_AGAIN_USEC);
-	} else if (stored && !deploy_phase_is_end((enum deploy_phase)stored->phase)) {
-		record_append(ended->leased, ended->record, entry->sequence, on_stored, ended,
-			      &ended->request);
+	} else if (!entry || (stored && !deploy_phase_is_end((enum deploy_phase)stored->phase))) {
+		record_append(ended->leased, ended->record, entry ? entry->sequence : 0, on_stored,
+			      ended, &ended->request);
 	} else {
 		timer_free(steal(ended->retry_timer));
 	}

@@ -167,6 +167,18 @@ static void after_partition(void)
 	is_int((long long)(written(statuses, RECORD("d1")) - before), 0, "once");
 }
 
+static void never_recorded(void)
+{
+	fault(RECORD("d1"), NULL, STORE_SILENT, -1);
+	deploy("d1", "ok:1");
+	pass(40);
+	ok(LIST_EMPTY(&leased->executions) && !written(statuses, RECORD("d1")),
+	   "a deploy ends without any stored record");
+	faults_clear();
+	pass(10);
+	is(phase_of("d1"), "done", "which the store gets later");
+}
+
 static void closed_during_partition(void)
 {
 	cut_off();
@@ -346,6 +358,7 @@ int main(void)
 	in_world("a late record", late);
 	in_world("a record that is refused", never);
 	in_world("a partition", after_partition);
+	in_world("a deploy without a record", never_recorded);
 	in_world("a record that is closed during a partition", closed_during_partition);
 	in_world("a store that is recovered during a partition", recovered_during_partition);
 	in_world("kept records", kept);
