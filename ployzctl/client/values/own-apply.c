@@ -63,7 +63,7 @@ static char *seal_word(const struct substitution *a, const struct place *place)
 
 static void find_text(struct substitution *a, const struct place *place)
 {
-	const char *old = place->uses ? place_text(a->values, place) : NULL;
+	const char *old = own_needs_old(a->own, place) ? place_text(a->values, place) : NULL;
 	bool is_whole = false;
 	_cleanup_(secret_text_freep) char *text = own_text(a->own, place, old, &is_whole);
 	_cleanup_free_ char *name = NULL;

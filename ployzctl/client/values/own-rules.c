@@ -68,19 +68,31 @@ static bool uses_variable(const struct place *place, const char *name)
 	return false;
 }
 
+static const char *key_of(const struct place *place)
+{
+	return place->setting ? place->setting->key : "";
+}
+
+bool own_needs_old(const struct own_values *own, const struct place *place)
+{
+	const char *service = place->service->name, *key = key_of(place);
+
+	if (!own_get(own, service, key))
+		return place->uses;
+	return !branch_env_get(&own->readable, service, key) && pairs_get(&own->sealed, key) &&
+	       uses_variable(place, key);
+}
+
 char *own_text(const struct own_values *own, const struct place *place, const char *old,
 	       bool *ret_is_whole)
 {
-	const char *service = place->service->name,
-		   *key = place->setting ? place->setting->key : "";
-	const char *whole = own_get(own, service, key);
-	const bool is_readable = branch_env_get(&own->readable, service, key);
-	char *text = NULL;
+	const char *whole = own_get(own, place->service->name, key_of(place));
+	char *text = own_needs_old(own, place) ? interpolate(own, place, old) : NULL;
 
-	if (!whole || (!is_readable && pairs_get(&own->sealed, key) && uses_variable(place, key)))
-		text = interpolate(own, place, old);
 	*ret_is_whole = whole && !text;
-	return *ret_is_whole && !is_readable ? xstrdup(whole) : text;
+	if (*ret_is_whole && !branch_env_get(&own->readable, place->service->name, key_of(place)))
+		return xstrdup(whole);
+	return text;
 }
 
 bool own_changes(const struct own_values *own, const struct place *place, const char *text)

@@ -133,9 +133,11 @@ const struct secret_version *own_version(const struct own_values *own, const str
 const char *own_get(const struct own_values *own, const char *service, const char *name);
 /* Whether the secret has such a version, or is an env file of the branch that was not removed. */
 bool own_is_stored(const struct own_values *own, const struct secret *secret);
-/* Returns the text that replaces `old` and must be sealed, or NULL. It adapts the uses of the
- * place, unless *ret_is_whole: the value of its own key then replaces all of it. The caller frees
- * the result. */
+/* Whether own_text() uses the old text, for which a secret may have to be opened. */
+bool own_needs_old(const struct own_values *own, const struct place *place);
+/* Returns the new text of the place if that must be sealed, or NULL; the caller frees it. Sets
+ * *ret_is_whole if an own value, which may be a readable one, replaces the whole text. Otherwise
+ * only the variables within `old` are replaced, and the uses of the place are adapted. */
 char *own_text(const struct own_values *own, const struct place *place, const char *old,
 	       bool *ret_is_whole);
 /* Whether an own value is known to replace the text of the place, or a part of it. */
