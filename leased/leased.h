@@ -9,7 +9,7 @@
 #include "leased/phases/phases.h"
 
 #define RECORDS_KEPT 16 /* finished deploys kept in memory for `deploy attach` */
-/* Attempts to write the final record before the outcome is reported; ended.c makes the others. */
+/* Attempts to write the final record before the outcome is reported; ended.c then keeps trying. */
 #define RECORD_TRIES 10
 /* How long a deploy waits for meshd's store check; meshd replies within 3 s. */
 #define STORE_CHECK_USEC 4000000ull

@@ -2,7 +2,7 @@
  * policy, and which newer data `volume accept` gives up. */
 #include "agentd/deploy/guard-rules.h"
 
-/* A pending update may be one that sets the policy. */
+/* A pending request to the engine (`policy`) counts too, because it may set the policy. */
 enum guard_step guard_rules_step(const struct control *control, const char *copy)
 {
 	if (!strv_contains(control->mounts, copy) || !(control->engine_restarts || control->policy))

@@ -16,7 +16,7 @@ enum accept_step {
 	ACCEPT_REFUSE,
 	ACCEPT_BACKUP,	/* the live copy continues without the writes of the backup */
 	ACCEPT_STANDBY, /* the standby becomes a snapshot */
-	ACCEPT_DONE,	/* it is one already */
+	ACCEPT_DONE,	/* the copy is already a snapshot */
 };
 /* `stored` is the state of the copy that the request names, or NULL for a live copy. */
 enum accept_step guard_rules_accept(const struct volume_accept *request,

@@ -27,7 +27,8 @@ bool originals_are_busy(const struct originals *originals)
 	return false;
 }
 
-/* A failure ends the stop, but the return still starts as many containers as it can. */
+/* Whether the container may get its next request. While the containers are stopped, a failure ends
+ * all requests. While they are started again (`returns`), the others continue. */
 static bool is_due(const struct originals *originals, size_t index)
 {
 	const struct original *containers = originals->project->containers;

@@ -28,7 +28,7 @@ struct hang_test {
 	int64_t cpu_usec; /* at the start of the period */
 };
 
-/* Does not guess the protocol, because a port that only closes the connection would seem silent. */
+/* Sends HTTP only to ports that declare it: another protocol gives no response, like a hang. */
 static struct port_checks *ports_of(const struct service *service)
 {
 	struct port_checks *ports = codec_new(&port_checks_schema);

@@ -105,7 +105,7 @@ static bool mounts_new_volume(const struct rollout *r, const struct service *ser
 	return false;
 }
 
-/* Whether a branch copies data, and all that the service mounts. */
+/* Whether this is a branch with data, and every volume of the service is a copy. */
 static bool has_copied_data(const struct rollout *r, const struct service *service)
 {
 	for (size_t i = 0; i < r->plan->n_volumes; i++)

@@ -74,7 +74,7 @@ struct watermark rollout_watermark(const struct rollout *rollout);
 /* Whether a failpoint stops the rollout at this point; a stop is reported once. */
 bool rollout_is_stopped(struct rollout *rollout, const char *point);
 
-/* --- admission.c (pure) */
+/* --- admission.c (pure decision) */
 /* Takes a request that has arrived on a subject of operations.def: drops the members that this
  * subject does not permit, and sets the verb. Fails if the rest cannot be executed. */
 int admission_check(enum subject_id subject, struct deploy_request *request,

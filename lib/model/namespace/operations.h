@@ -18,18 +18,18 @@ enum trait {
 	/* If its request permits that, it ends when another change needs the namespace. */
 	TRAIT_YIELDS = 1 << 4,
 
-	/* The origin of its manifest, unless that is new: */
-	TRAIT_GOES_BACK = 1 << 5,   /* an earlier revision, which leased reads from the store */
-	TRAIT_REDEPLOYS = 1 << 6,   /* the committed revision, likewise */
-	TRAIT_RECOVERS = 1 << 7,    /* one that has run before, which the client sends */
-	TRAIT_FROM_BACKUP = 1 << 8, /* that of an off-site backup; its jobs begin paused */
+	/* Without one of these, its manifest is a new one from the client. It deploys: */
+	TRAIT_GOES_BACK = 1 << 5,   /* an earlier revision, from the store */
+	TRAIT_REDEPLOYS = 1 << 6,   /* the committed revision, from the store */
+	TRAIT_RECOVERS = 1 << 7,    /* a manifest from the client that has run before */
+	TRAIT_FROM_BACKUP = 1 << 8, /* the manifest of an off-site backup, with paused jobs */
 
 	/* What it does to instances: */
 	TRAIT_TAKES_OVER = 1 << 9,   /* stops a Compose project, whose ports the gateway needs */
 	TRAIT_RESTARTS = 1 << 10,    /* ends their pending restarts */
 	TRAIT_UNBALANCES = 1 << 11,  /* may leave them unevenly spread */
 	TRAIT_LEAVES_LOST = 1 << 12, /* is complete without removing those of lost machines */
-	TRAIT_REMOVES = 1 << 13,     /* removes all, and their kept output even without a commit */
+	TRAIT_REMOVES = 1 << 13,     /* removes all of them, and deletes their kept output */
 	TRAIT_ONLY_CLEANS = 1 << 14, /* only removes leftovers; others wait for its lease */
 
 	/* What it does to volumes: */
@@ -43,7 +43,7 @@ enum pre_deploy_rule {
 	PRE_DEPLOY_ALWAYS,
 	PRE_DEPLOY_IF_IDLE,	  /* if the service has had no instance */
 	PRE_DEPLOY_IF_EMPTY,	  /* if it mounts a volume that starts empty */
-	PRE_DEPLOY_UNLESS_COPIED, /* unless the operation copies data, and all of the service's */
+	PRE_DEPLOY_UNLESS_COPIED, /* unless its volumes are copies, in a branch with data */
 	PRE_DEPLOY_NEVER,
 };
 

@@ -21,7 +21,8 @@ struct mounting {
  * `project` may be NULL. */
 const struct original *sources_find_original(const struct compose *c,
 					     const struct takeover *project, const char *service);
-/* Returns the engine volume or the path (borrowed) that it has at the target, or NULL. */
+/* Returns the engine volume or the path (borrowed) that this container mounts at the
+ * target, or NULL. */
 const char *sources_of_target(const struct compose *c, const struct takeover *project,
 			      const char *service, const char *target);
 /* Whether the engine has chosen this name of a volume. */

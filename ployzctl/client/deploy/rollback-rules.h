@@ -8,8 +8,8 @@
  * branch was created, in place of one from before that. */
 void rollback_replace_copies(struct manifest *manifest, const struct secrets *stored,
 			     const char *branched_at);
-/* Returns a key of `branch_env` (borrowed) whose value in the source may be within other values of
- * the manifest, or NULL. */
+/* Returns a key of `branch_env` (borrowed), or NULL. The old revision may have built other settings
+ * from the source's value of that key, and has no record of which. */
 const char *rollback_unsafe_variable(const struct values *values);
 
 #endif

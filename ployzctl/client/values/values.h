@@ -95,7 +95,7 @@ char *versions_bind(const struct values *values, const char *digest);
 
 /* Returns the number of a new version. `secret` may be NULL, and `running` 0. */
 int64_t version_next(const struct secret *secret, int64_t running, unsigned flags);
-/* Whether the running version can stay if it has more variables than the new value. */
+/* Whether this secret is of a kind whose running version may keep variables that are unused. */
 bool version_may_have_more(const char *name, int64_t running, unsigned flags);
 /* Whether `stored`, which may be NULL, has all variables of `value`, with the same values. */
 bool version_has_fields(const struct plaintext *stored, const struct plaintext *value);

@@ -15,8 +15,8 @@ void branch_combine(struct branch_values *b, struct manifest *manifest, size_t n
 bool branch_loses_env_file(const struct secret *stored, const struct pairs *given);
 /* Returns the secrets of the source that are not copied. The caller owns the list. */
 char **branch_replaced_secrets(const struct branch_values *b);
-/* Whether a later branch of the same name need not ask for a secret that this one makes. `is_new`:
- * the secret has no version yet. */
+/* Whether a secret that the branch stores counts as a copy, which a later branch of the same name
+ * replaces without asking. `is_new`: the secret has no version yet. */
 bool branch_secret_is_copy(const char *name, bool is_new, const struct pairs *given);
 bool branch_needs_consent(const struct lineage *lineage, bool yes);
 
