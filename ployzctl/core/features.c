@@ -91,13 +91,9 @@ int features_require(struct ployzctl *ctl, enum feature feature, const char *com
 bool features_here(struct ployzctl *ctl, const char *daemon, enum feature feature)
 {
 	_cleanup_json_ json_t *status = NULL;
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 
 	/* The caller's next request reports a daemon that does not answer. */
 	if (await_status(ctl, ctl->machine, daemon, REQUEST_USEC, &status) < 0 || !status)
 		return true;
-	pairs_add(&needs, feature_name(feature), "it");
-	support_add_status(&support, ctl->machine, status, NULL);
-	return support_check(&support, &needs, NULL) == 0;
+	return support_status_has(status, feature);
 }

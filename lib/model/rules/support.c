@@ -3,11 +3,37 @@
 
 #include "lib/base/str.h"
 
+bool support_has(char *const *features, enum feature feature)
+{
+	return strv_contains(features, feature_name(feature));
+}
+
+/* The caller owns the list. */
+static char **features_of(const json_t *status)
+{
+	const json_t *list = json_object_get(status, "features");
+	char **features = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (json_is_string(json_array_get(list, i)))
+			strv_add(&features, &count,
+				 xstrdup(json_string_value(json_array_get(list, i))));
+	return features;
+}
+
+bool support_status_has(const json_t *status, enum feature feature)
+{
+	_cleanup_(strv_freep) char **features = features_of(status);
+
+	return support_has(features, feature);
+}
+
 void support_count(struct support_tally *tally, bool known, char *const *features)
 {
 	if (!known)
 		tally->unknown++;
-	else if (strv_contains(features, feature_name(tally->feature)))
+	else if (support_has(features, tally->feature))
 		tally->having++;
 	else
 		tally->lacking++;
@@ -31,14 +57,8 @@ void support_add(struct support *support, const char *machine, char *const *feat
 void support_add_status(struct support *support, const char *machine, const json_t *status,
 			char *const *recorded)
 {
-	const json_t *list = json_object_get(status, "features");
-	_cleanup_(strv_freep) char **features = NULL;
-	size_t count = 0;
+	_cleanup_(strv_freep) char **features = features_of(status);
 
-	for (size_t i = 0; i < json_array_size(list); i++)
-		if (json_is_string(json_array_get(list, i)))
-			strv_add(&features, &count,
-				 xstrdup(json_string_value(json_array_get(list, i))));
 	support_add(support, machine, status ? features : recorded, status != NULL);
 }
 

@@ -20,6 +20,11 @@ void support_count(struct support_tally *tally, bool known, char *const *feature
  * a silent machine must neither hide a problem nor change a plan. */
 enum support_verdict support_judge(const struct support_tally *tally);
 
+/* The same for one machine: whether its list, or a daemon's answer to `status`, has the feature.
+ * Both may be NULL. */
+bool support_has(char *const *features, enum feature feature);
+bool support_status_has(const json_t *status, enum feature feature);
+
 /* One report of a machine's features. A machine may have several, such as one for each daemon. */
 struct support_report {
 	char *machine;

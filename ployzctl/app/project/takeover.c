@@ -19,13 +19,9 @@ void takeover_clear(struct project_takeover *takeover)
 static bool can_search(const struct ployzctl *ctl, const struct keyring *keyring,
 		       const char *machine)
 {
-	const char *const both[] = { machine, ctl->local ?: ctl->machine };
-	struct support_tally tally = { .feature = FEATURE_CONTINUITY };
-
-	for (size_t i = 0; i < ARRAY_SIZE(both); i++)
-		support_count(&tally, map_get(&keyring->facts, both[i]),
-			      keyring_features(keyring, both[i]));
-	return support_judge(&tally) == SUPPORT_ALL;
+	return support_has(keyring_features(keyring, machine), FEATURE_CONTINUITY) &&
+	       support_has(keyring_features(keyring, ctl->local ?: ctl->machine),
+			   FEATURE_CONTINUITY);
 }
 
 int takeover_search(struct project *project)

@@ -2,19 +2,9 @@
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
-static bool has_feature(const json_t *status, enum feature feature)
-{
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-	struct support_tally tally = { .feature = feature };
-
-	support_add_status(&support, "", status, NULL);
-	support_count(&tally, status, support.reports->features);
-	return support_judge(&tally) == SUPPORT_ALL;
-}
-
 bool risk_is_served(const json_t *placerd_status)
 {
-	return has_feature(placerd_status, FEATURE_RECOVERY);
+	return support_status_has(placerd_status, FEATURE_RECOVERY);
 }
 
 static int read_stores(struct ployzctl *ctl, struct risk_request *request, struct failure *failure)
@@ -33,7 +23,7 @@ static int read_stores(struct ployzctl *ctl, struct risk_request *request, struc
 			ctl->local);
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		strv_push(&request->stores, xstrdup(quorum->seats[i].machine));
-	request->failover |= has_feature(status, FEATURE_FAILOVER);
+	request->failover |= support_status_has(status, FEATURE_FAILOVER);
 	return 0;
 }
 

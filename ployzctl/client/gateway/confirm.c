@@ -176,7 +176,7 @@ void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 	for (char *const *machine = machines; *machine; machine++) {
 		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
 
-		if (facts && strv_contains(facts->features, feature_name(FEATURE_EDGE)))
+		if (facts && support_has(facts->features, FEATURE_EDGE))
 			strv_push(&c.waiting, xstrdup(*machine));
 	}
 	if (c.waiting)

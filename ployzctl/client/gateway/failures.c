@@ -32,7 +32,7 @@ static void explain(struct failures_gateway *gateway, const struct snapshot *sna
 {
 	const struct machine_facts *facts = snapshot_machine_facts(snapshot, gateway->machine);
 
-	gateway->too_old = facts && !strv_contains(facts->features, feature_name(FEATURE_TRAFFIC));
+	gateway->too_old = facts && !support_has(facts->features, FEATURE_TRAFFIC);
 	if (gateway->too_old)
 		failure_set(&gateway->failure, FAILURE_NOT_READY, "upgrade Ployz on that machine",
 			    "cannot read the failed requests of machine %s: its version does not "

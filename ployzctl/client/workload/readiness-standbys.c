@@ -245,7 +245,7 @@ static bool shows_marks(const struct workload *workload, const char *ns,
 		    volume_listed_find(response->copies, ns, volume->name, volume->generation)))
 		return false;
 	return strv_contains(workload->reporters, volume->machine) && facts &&
-	       strv_contains(facts->features, feature_name(FEATURE_FAILOVER));
+	       support_has(facts->features, FEATURE_FAILOVER);
 }
 
 static void check_rewind(const struct workload *workload, const struct head *head,

@@ -9,11 +9,7 @@
 
 static bool has_feature(const struct keyring *keyring, const char *machine)
 {
-	struct support_tally tally = { .feature = FEATURE_REVOCATION };
-
-	support_count(&tally, map_get(&keyring->facts, machine),
-		      keyring_features(keyring, machine));
-	return support_judge(&tally) == SUPPORT_ALL;
+	return support_has(keyring_features(keyring, machine), FEATURE_REVOCATION);
 }
 
 static char **members_by_feature(const struct keyring *keyring, bool wanted)

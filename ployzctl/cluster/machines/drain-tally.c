@@ -305,8 +305,7 @@ static bool may_have_snapshots(const struct inventory *inventory, const char *ma
 {
 	const struct machine_facts *facts = snapshot_machine_facts(inventory->snapshot, machine);
 
-	return inventory->n_items &&
-	       (!facts || strv_contains(facts->features, feature_name(FEATURE_BRANCHES)));
+	return inventory->n_items && (!facts || support_has(facts->features, FEATURE_BRANCHES));
 }
 
 /* No other machine has this data, which an instance has left behind. */
