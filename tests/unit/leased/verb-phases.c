@@ -213,9 +213,8 @@ static void add_phases(struct strbuf *text, enum phase first, const bool *shown,
 	for (enum phase phase = first; phase < PHASE_COUNT; phase++)
 		if (shown[phase] && !(hidden && hidden[phase]))
 			strv_push(&names, xstrdup(phases[phase].name));
-	list = strv_join(names, " ");
-	if (names)
-		strbuf_printf(text, "`%s`", list);
+	list = strv_join(names, ", ");
+	strbuf_puts(text, list);
 }
 
 /* Returns false if the verb has no case. */
