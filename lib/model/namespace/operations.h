@@ -47,6 +47,11 @@ enum pre_deploy_rule {
 	PRE_DEPLOY_NEVER,
 };
 
+/* The values of `repeat`, besides NEXT_DEPLOY and NEXT_REPEAT of lib/base/failure.h. A corrected
+ * file has no effect on an operation that takes its manifest from the store. */
+#define NEXT_REPEAT_DEPLOYED NEXT_REPEAT ", after a deploy if the files have changed"
+#define NEXT_ROLLBACK "repeat this rollback, or roll back to another revision"
+
 struct operation {
 	const char *verb;
 	enum trait traits;

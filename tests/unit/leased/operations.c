@@ -15,6 +15,7 @@
 #define LINEAGE ",\"lineage\":{\"source\":\"live\",\"volumes\":[" FILL "]}"
 #define CAPTURE ",\"capture\":{\"volumes\":[\"data\"],\"name\":\"n\",\"yields\":true}"
 #define ALWAYS "running idle empty"
+#define LATER "run the command again, after a deploy if the files have changed"
 #define BACK "repeat this rollback, or roll back to another revision"
 #define AGAIN "run the command again"
 
@@ -23,8 +24,8 @@ static const struct row {
 	const char *verb, *members, *pre_deploy, *facts, *repeat;
 } rows[] = {
 	{ "deploy", "", ALWAYS, "page", "deploy again" },
-	{ "promote", "", ALWAYS, "page", AGAIN },
-	{ "scale", "", "idle", "", AGAIN },
+	{ "promote", "", ALWAYS, "page", LATER },
+	{ "scale", "", "idle", "", LATER },
 	{ "scale-scheduled", "", "idle", "", AGAIN },
 	{ "remove", "", NULL, "", AGAIN },
 	{ "takeover", "", ALWAYS, "", "deploy again" },
