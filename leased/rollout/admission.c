@@ -9,7 +9,7 @@
 
 #include "lib/model/namespace/takeover.h"
 
-/* The optional members of struct deploy_request. */
+/* The members of struct deploy_request that only some subjects permit. */
 enum members {
 	WITH_NOTHING = 0,
 	WITH_PULL = 1 << 0,

@@ -121,7 +121,7 @@ static bool has_run_before(const struct rollout *r, const struct service *servic
 	const struct head_service *before = r->base ? head_service(r->base, service->name) : NULL;
 
 	switch (operation_of(r->request->verb)->pre_deploy) {
-	case PRE_DEPLOY_IF_IDLE:
+	case PRE_DEPLOY_IF_FIRST:
 		return before && before->n_slots;
 	case PRE_DEPLOY_IF_EMPTY:
 		return !mounts_new_volume(r, service);

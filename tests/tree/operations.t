@@ -33,7 +33,7 @@ row refused a.c 'return operation_of(name) == &operations[2];'
 row refused a.c 'return operation_is_same(head->verb, VERB_HEAL);'
 row refused a.c 'switch (id) { case OPERATION_HEAL: break; }'
 row refused a.js "if (head.verb === 'rollback')"
-row accepted a.c 'return operation_has(head->verb, TRAIT_COUNTS);'
+row accepted a.c 'return operation_has(head->verb, TRAIT_COUNTS_FOR_ROLLBACK);'
 row accepted a.c 'return operation_of(verb)->pre_deploy == PRE_DEPLOY_NEVER;'
 row accepted a.c 'return operation_is_same(head->verb, drain->verb);'
 row accepted a.c 'return streq(ctl->verb->name, "branch") || streq(action, "remove");'

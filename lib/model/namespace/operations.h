@@ -10,7 +10,7 @@ enum trait {
 	TRAIT_NEW_CODE = 1 << 0,
 	/* `rollback` undoes its revision. It skips the others, which an operator has not seen or
 	 * which keep the manifest and the images. */
-	TRAIT_COUNTS = 1 << 1,
+	TRAIT_COUNTS_FOR_ROLLBACK = 1 << 1,
 	/* A full history drops its revisions first, because a schedule can commit any number. */
 	TRAIT_ROUTINE = 1 << 2,
 	/* It commits nothing and changes no data, so an operator can cancel it without harm. */
@@ -41,7 +41,7 @@ enum trait {
 /* When a service with a new instance runs its pre_deploy command. */
 enum pre_deploy_rule {
 	PRE_DEPLOY_ALWAYS,
-	PRE_DEPLOY_IF_IDLE,	  /* if the service has had no instance */
+	PRE_DEPLOY_IF_FIRST,	  /* if the service has had no instance */
 	PRE_DEPLOY_IF_EMPTY,	  /* if it mounts a volume that starts empty */
 	PRE_DEPLOY_UNLESS_COPIED, /* unless its volumes are copies, in a branch with data */
 	PRE_DEPLOY_NEVER,

@@ -23,7 +23,7 @@ static void add_row(struct revision_list *list, const struct head_revision *revi
 	row->number = revision->revision;
 	row->release = revision->release;
 	row->deploy = xstrdup(revision->deploy);
-	row->relocated = !operation_has(revision->verb, TRAIT_COUNTS);
+	row->relocated = !operation_has(revision->verb, TRAIT_COUNTS_FOR_ROLLBACK);
 }
 
 void revision_list_add(struct revision_list *list, const struct head *head)

@@ -87,7 +87,7 @@ sub find_reach {
 			@{ $units{$file}{rounds}[$round] };
 	}
 	@due = sort { $b->{seconds} <=> $a->{seconds} } uniq @due;
-	printf "running %d without a mutant: %s\n", scalar @due, $Candidates::ROUNDS[$round] if @due;
+	printf "running %d tests without a mutant: %s\n", scalar @due, $Candidates::ROUNDS[$round] if @due;
 	Workers::share sub { run_marked @_, @files }, @due;
 	for my $test (grep { (unchanged $_)[1] && !$is_reported{$_}++ } @due) {
 		print "$test->{file} is left out, because it fails without a mutant: ", (unchanged $test)[1], "\n";
