@@ -176,8 +176,8 @@ $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surrounding
 $(BUILD)/tests/unit/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 # These tests fake the steps that `failover` calls.
 $(addprefix $(BUILD)/tests/unit/ployzctl/failover-,deploy machines): LDFLAGS += -Wl,--allow-multiple-definition
-# This test fakes the session and the daemons.
-$(BUILD)/tests/unit/ployzctl/branch-verbs: LDFLAGS += -Wl,--allow-multiple-definition
+# These tests fake the session and the daemons.
+$(addprefix $(BUILD)/tests/unit/ployzctl/,branch-verbs protect-steps): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the store.
 $(BUILD)/tests/unit/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
 

@@ -3,6 +3,16 @@
 
 #define STANDBY ",'mark':'m2'"
 
+static const char *unwritable; /* part of the path of the files that cannot be created, or NULL */
+
+int mkostemp(char *template, int flags)
+{
+	if (!unwritable || !strstr(template, unwritable))
+		return mkostemps(template, 0, flags);
+	errno = ENOSPC;
+	return -1;
+}
+
 static void begin(void)
 {
 	machine_begin();
@@ -64,6 +74,12 @@ static void guards(void)
 static void refusals(void)
 {
 	begin();
+	unwritable = "/guarded.";
+	order(SUBJECT_COPY_GUARD, 1, STANDBY);
+	is_step("failed", "cannot write under", "a guard that cannot be stored fails the standby");
+	is_marked("restart=always", "  which leaves no mark");
+	unwritable = NULL;
+
 	engine.refuse = "/update";
 	order(SUBJECT_COPY_GUARD, 1, "");
 	is_step("failed", "cannot clear the restart policy",

@@ -160,6 +160,40 @@ static void lost_container(void)
 	machine_end();
 }
 
+static void unrecorded_heir(void)
+{
+	begin();
+	ask_ref(SUBJECT_AGENT_STOP, &d2, WEB);
+	start(&d2);
+	state_replace("image-data.json", NULL);
+	scan(WRITTEN);
+	pass(SECOND);
+	is(engine_state(NEXT), "none", "no container gets the data unless that is recorded");
+	is_state(NEXT, "failed", "  and the instance fails");
+	machine_end();
+}
+
+/* Another program runs the container before agentd has recorded the files of the image. */
+static void started_before_scan(void)
+{
+	machine_begin();
+	engine.image_volume = "/v";
+	engine.quiet = true;
+	engine.hold = "/create";
+	start(&d1);
+	engine.hold = "/json";
+	settle();
+	container_start(engine_find(WEB));
+	engine.hold = NULL;
+	settle();
+	scan(WRITTEN);
+	pass(3 * SECOND);
+	ask(SUBJECT_AGENT_LIST, "{'focus':'shop'}");
+	ok(answer.text && strstr(answer.text, "\"/v\":\"image-" FIRST "\""),
+	   "the files of a container that has run do not count as those of its image");
+	machine_end();
+}
+
 int main(void)
 {
 	stop_first(AS_BUILT, false, "an unchanged directory is not inherited");
@@ -173,5 +207,7 @@ int main(void)
 	committed_replacement(true, "  and the data that it has inherited stays");
 	committed_replacement(false, "start-first gives the data up with the old container");
 	lost_container();
+	unrecorded_heir();
+	started_before_scan();
 	return tap_done();
 }

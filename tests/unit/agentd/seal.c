@@ -335,6 +335,19 @@ static void restored_while_sealed(void)
 	world_end();
 }
 
+static void unread_head(void)
+{
+	sealed();
+	agentd_kill();
+	store.away = true;
+	agentd_begin();
+	pass(LOCK_TERM_USEC + 10 * SECOND);
+	has_part(problems_after(1), "deploy d1 has stopped responding",
+		 "a head that cannot be read leaves the deploy open");
+	lacks_part(problems_after(1), "volume rm", "and is no reason to delete the copy");
+	world_end();
+}
+
 static void damaged(void)
 {
 	static const char *const texts[] = { "", "{}", NULL };
@@ -386,6 +399,30 @@ static void outdated(void)
 	pass(SECOND);
 	is_container(OLD, "exited no", "it is stopped if a later head names another copy");
 	is_copy(1, "live", "its data may be the newest, and is not marked as replaced");
+	world_end();
+}
+
+/* The machine returns while a failover replaces its volume with a standby. */
+static void fenced(void)
+{
+	json_t *head = NULL;
+
+	serving(true);
+	state_replace("guarded.ployz.shop.data", "");
+	agentd_kill();
+	container_end(engine_find(OLD), 255, "exited");
+	append(&d1, true);
+	head = json_loads(store.entries->data, 0, NULL);
+	json_object_set_new(json_object_get(head, "open"), "failover", json_pack("[s]", "data"));
+	free(store.entries->data);
+	store.entries->data = json_text(head);
+	json_decref(head);
+	agentd_begin();
+	pass(5 * SECOND);
+	is(engine_state(OLD), "exited", "an open failover keeps the instance from starting");
+	append(&d1, false);
+	pass(5 * SECOND);
+	is(engine_state(OLD), "running", "it starts when the failover has failed");
 	world_end();
 }
 
@@ -498,9 +535,11 @@ int main(void)
 	holder_dies();
 	late_commit();
 	restored_while_sealed();
+	unread_head();
 	damaged();
 	boot();
 	outdated();
+	fenced();
 	target();
 	target_boots();
 	return tap_done();

@@ -113,7 +113,11 @@ static void searching(void)
 		    "{'Volumes':[{'Name':'shop_db','Labels':{'com.docker.compose.project':'shop',"
 		    "'com.docker.compose.volume':'db'}}]}");
 	has_part(answer.text, "\"volumes\":{\"db\":\"shop_db\"}", "it finds the volumes");
+	engine.hold = "/containers/json";
+	search();
+	ok(pending("/containers/json?all=1"), "it also asks for the stopped containers");
 	engine.hold = NULL;
+	settle();
 	for (char **path = (char *[]){ "/volumes", "/containers/json", "/app/json", NULL }; *path;
 	     path++) {
 		engine.refuse = *path;
@@ -125,6 +129,25 @@ static void searching(void)
 			    "com.docker.compose.oneoff", json_string("True"));
 	search();
 	is_answer("NOT_READY", "a running `compose run` prevents a takeover");
+	world_end();
+}
+
+/* The data of such a volume is in its directory only. */
+static void bound_volume(void)
+{
+	begin();
+	engine.hold = "/volumes";
+	search();
+	engine.hold = "/db/json";
+	respond(awaited("/volumes"), 200,
+		json_of("{'Volumes':[{'Name':'shop_db','Options':{'o':'bind','device':'/srv/"
+			"db'}}]}"));
+	settle();
+	engine.hold = NULL;
+	answer_held("/db/json", 200,
+		    "{'Id':'db','Mounts':[{'Type':'volume','Name':'shop_db','Destination':'/d'}]}");
+	has_part(answer.text, "\"/d\":\"/srv/db\"",
+		 "a volume that binds a directory is described as that directory");
 	world_end();
 }
 
@@ -393,6 +416,7 @@ static void directories(void)
 int main(void)
 {
 	searching();
+	bound_volume();
 	stopping();
 	refusals();
 	checking(304, DONE, "it passes if all containers are stopped");

@@ -119,6 +119,30 @@ static void handover(void)
 	world_end();
 }
 
+/* Under Podman, agentd starts the containers at boot, and the engine may execute that late. */
+static void slow_boot(void)
+{
+	char held[100];
+
+	begin("exclusive", true);
+	snprintf(held, sizeof(held), "%s/start", engine_find(WEB)->id);
+	engine.hold = held;
+	engine.refuse = "/containers/json"; /* delays the adoption */
+	power_failure(true);
+	engine.refuse = NULL;
+	pass(10 * SECOND);
+	take_lock(&d2);
+	ask_ref(SUBJECT_AGENT_STOP, &d2, WEB);
+	start(&d2, "db", "exclusive", MOUNT(""));
+	answer_held(held, 500, NULL); /* the start that has followed the adoption */
+	ok(pending(held), "the start at boot is not answered yet");
+	are("exited", "created", "the next writer waits for the answer to a start at boot");
+	engine.hold = NULL;
+	pass(3 * SECOND);
+	are("exited", "running", "  and starts when the old one is stopped again");
+	world_end();
+}
+
 static void started_outside(void)
 {
 	begin("exclusive", true);
@@ -170,6 +194,7 @@ int main(void)
 {
 	decisions();
 	handover();
+	slow_boot();
 	started_outside();
 	pre_deploy();
 	return tap_done();

@@ -14,6 +14,10 @@
 #define TWO(order) { .manifest = DB, .plan = FAILOVER, .head = "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\"," \
 	"\"writer\":\"d2\",\"epoch\":3,\"open\":{\"deploy\":\"d2\",\"epoch\":3,\"failover\":[" order "]},\"volumes\":[" \
 	"{\"name\":\"data\",\"machine\":\"m2\",\"generation\":1},{\"name\":\"logs\",\"machine\":\"m2\",\"generation\":1}]}" }
+/* The failover also takes a volume `logs` from m3. */
+#define APART { .manifest = DB, .plan = FAILOVER, .head = "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\"," \
+	"\"writer\":\"d2\",\"epoch\":3,\"open\":{\"deploy\":\"d2\",\"epoch\":3,\"failover\":[\"data\",\"logs\"]},\"volumes\":[" \
+	"{\"name\":\"data\",\"machine\":\"m2\",\"generation\":1},{\"name\":\"logs\",\"machine\":\"m3\",\"generation\":1}]}" }
 
 #define COPY(generation) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":" #generation \
 	",\"state\":\"live\",\"received\":true}]}"
@@ -68,6 +72,11 @@ static const struct script_row rows[] = {
 	{ "a machine that the other witness reaches is not lost", OPTIONS,
 	  THREE("source") SEEN(DOWN("m2") "," UP("m3")) REPORT("m3", UP("m2")) "! m2 peers UNREACHABLE\n"
 	  "fails REFUSED machine m3 reaches it" },
+	{ "a second machine must be lost too", APART,
+	  THREE("source") NO_AGENT NO_OTHERS
+	  "! m3 volume.list UNREACHABLE\n! m3 applied UNREACHABLE\n! m3 applied UNREACHABLE\n! m3 peers TIMEOUT\n"
+	  REPORT("m1", DOWN("m2") "," UP("m3")) REPORT("m3", DOWN("m2"))
+	  "fails REFUSED cannot give up the volumes on machine m3" },
 	{ "a silent witness prevents the failover, and is named", OPTIONS,
 	  THREE("source") SEEN(DOWN("m2") "," UP("m3")) "! m3 peers UNREACHABLE\n"
 	  "fails REFUSED machine m3 may still reach it" },

@@ -41,6 +41,15 @@ static const struct script_row rows[] = {
 	  "sent \"disposable\":true\n"
 	  "< m1 volume.adopt" BUSY
 	  "= takeover" },
+	{ "a deploy without changes leaves the project running",
+	  { .manifest = WEB, .head = HEAD, .takeover = PROJECT("m1", "true") },
+	  "enter preview\n"
+	  "read\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
+	  "< m1 list {}\n"
+	  "< m2 list {}\n"
+	  "unsent agentd.takeover\n"
+	  "= release" },
 	{ "a volume with a source is not created empty", TAKEOVER("true"),
 	  "enter lock\n"
 	  "< m1 lock {}\n"

@@ -158,6 +158,21 @@ static void try_loss(const struct loss_row *row)
 	is(problems, row->problems ?: "", "and its problems");
 }
 
+static void test_two_namespaces(void)
+{
+	_cleanup_(loss_case_clear) struct loss_case c = { .request = NULL };
+	_cleanup_free_ char *blog = xstrdup(DB(MEMORY("3G"))), *problems = NULL;
+
+	loss_case_begin(&c, "m1 mem=8G; m2; m3 mem=1G", blog, "db.0@m1=ready",
+			"standby:data:m2:7 standby:data:m2:7");
+	memcpy(strstr(blog, "shop"), "blog", strlen("blog"));
+	memcpy(c.listings[1].copies[1].ns, "blog", strlen("blog"));
+	commit_other(&c.world, blog, "db.0@m1=ready");
+	problems = problems_text(loss_case_input(&c));
+	is(problems, "failover-refused blog/data",
+	   "a standby is reported if another namespace takes the memory of its machine");
+}
+
 static void test_used_space(void)
 {
 	const struct member member = { .id = (char *)"m1" };
@@ -221,6 +236,7 @@ int main(void)
 		try_loss(&rows[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(sizes_rows); i++)
 		try_sizes(&sizes_rows[i]);
+	test_two_namespaces();
 	test_used_space();
 	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();

@@ -656,6 +656,20 @@ static void deployed_values(void)
 	cluster_end();
 }
 
+/* The deploy stores the source's value as a later version of the operator's secret. */
+static void own_secret_without_effect(void)
+{
+	begin_shop();
+	should("branch shop pr");
+	set_secret("pr/compose-env-worker", "{\"OTHER\":\"own\"}");
+	write_file(".env", DOTENV("debug"));
+	should("deploy");
+	should("deploy --namespace pr");
+	remove_namespace("pr", true);
+	refuses("branch shop pr", EXIT_FAILED, "pr/compose-env-worker had its own value");
+	cluster_end();
+}
+
 static void failed_branch(void)
 {
 	begin_shop();
@@ -781,6 +795,7 @@ int main(void)
 	made_again();
 	name_of_another_branch();
 	deployed_values();
+	own_secret_without_effect();
 	failed_branch();
 	secrets_of_manifest();
 	promotion();

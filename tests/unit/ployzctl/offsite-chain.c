@@ -1,6 +1,7 @@
 /* Tests which backups a cluster takes for its own, and which expire, if a repository has several
  * writers. */
 #include "ployzctl/data/offsite/save.h"
+#include "tests/lib/blocks.h"
 #include "tests/lib/words.h"
 
 /* The writers a, b and c have the id of one store, and d and e are other clusters. */
@@ -345,6 +346,9 @@ static const struct row newest_rows[] = {
 	  { "recorded=9", "volume:s/v:p; volume:s/v:q rewound:s/v" },
 	  "2" },
 	{ "or lacks the volume", { "recorded=1", "saved:s; volume:s/v:q rewound:s/v" }, "2" },
+	{ "the recorded one counts also if it is taken for another cluster's",
+	  { "recorded=2 foreign", "volume:s/v:p rewound:s/v; volume:s/v:q" },
+	  "2" },
 	{ "there may be none", { "recorded=1", "saved:s" }, "" },
 };
 
@@ -352,10 +356,20 @@ static void decide_newest(const struct words *options, const char *const *input,
 			  struct strbuf *result)
 {
 	_cleanup_(backup_list_clear) struct backup_list list = list_with(input[1]);
-	const struct listed_backup *found =
-		backup_list_find_newest(&list, "s", "v", word(options, "recorded"));
+	const struct listed_backup *found = NULL;
 
+	list.backups[0].foreign = word(options, "foreign");
+	found = backup_list_find_newest(&list, "s", "v", word(options, "recorded"));
 	put(result, found ? found->id : NULL);
+}
+
+static void test_clear(void)
+{
+	const long blocks = blocks_live;
+	struct backup_list list = list_with("saved:s; saved:s");
+
+	backup_list_clear(&list);
+	is_int(blocks_live, blocks, "a cleared list keeps no memory");
 }
 
 static const struct row expired_rows[] = {
@@ -422,5 +436,6 @@ int main(void)
 	ROWS_CHECK(newest_rows, decide_newest);
 	ROWS_CHECK(expired_rows, decide_expired);
 	ROWS_CHECK(rewind_rows, decide_rewind);
+	test_clear();
 	return tap_done();
 }
