@@ -116,6 +116,7 @@ static void follow_next(struct follow_chain *chain, const struct deploy *last)
 {
 	switch (followers_next(&chain->followers, last)) {
 	case FOLLOWERS_ATTACH:
+		assert(last);
 		follow_restart(chain, last->next_deploy, NULL);
 		break;
 	case FOLLOWERS_SUBMIT:
