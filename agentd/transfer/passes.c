@@ -177,6 +177,9 @@ static void begin_pass(struct transfer *transfer, const struct volume_send *send
 		state == COPY_LIVE || (send->origin ? settling_is_unchanging(state)
 						    : transfer_has_set(transfer, COPY_SEALED));
 
+	/* The target need not have stored a pass that ended early, because this one repeats it. */
+	if (transfer->step.ended_early && send->ticket.pass == transfer->passes)
+		transfer->passes--;
 	transfer_begin(transfer, TASK_SEND);
 	transfer->native = send->native;
 	volume_send_free(transfer->send);

@@ -113,10 +113,15 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 	return PHASE_WAIT;
 }
 
-/* The source will not send these changes again, so a failure of the target ends the move. */
+/* A failure of the target ends the move, because the source will not send these changes again. The
+ * exception is a pass that the source has ended early: the target may then see a broken stream, and
+ * the next pass repeats everything. */
 static enum phase_result poll_receiving(struct rollout *r, struct move *move)
 {
-	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE);
+	enum phase_result result =
+		move->pass.ended_early
+			? move_command(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, NULL)
+			: move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE);
 	const struct volume_step *step = move->sides[SIDE_TARGET].rpc.answer;
 
 	if (result != PHASE_DONE)

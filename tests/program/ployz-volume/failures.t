@@ -142,8 +142,10 @@ passing=$!
 within 30 grep -Eq '^2 .*"done_bytes":[0-9]{5}' "$work/pass" || bail 'the pass does not begin'
 truncate -s 1000 "$disk/linked/file"
 wait $passing
-is $? 0 'a file with two names shrinks: an early pass succeeds'
-like "$(grep -v '"running"' "$work/pass")" '^1 .*"ended_early":true' 'a file with two names shrinks: the pass reports its early end'
+like "$(grep -v '"running"' "$work/pass")" '^1 .*"done".*"ended_early":true' 'a file with two names shrinks: the sender succeeds, and reports its early end'
+# A race between the two processes of the receiving rsync chooses its exit code. leased accepts both (tests/unit/leased/moves.c).
+ok 'a file with two names shrinks: the receiver succeeds, or sees only the end of the stream' \
+	grep -Eq '^2 .*("done"|code 12: rsync: connection unexpectedly closed)' "$work/pass"
 BLOCKS=false ok 'a file with two names shrinks: the next pass succeeds' copy_pass "$disk/linked" "$disk/linked-copy"
 ok 'a file with two names shrinks: and loses nothing' same_trees "$disk/linked" "$disk/linked-copy"
 

@@ -165,6 +165,19 @@ static void failed_passes(void)
 	machine_end();
 
 	machine_begin();
+	whole_pass(1, false, "{'state':'done','ended_early':true}", FULL);
+	receive();
+	is_step("failed", NULL, "the target fails in a pass that the source has ended early");
+	whole_pass(2, false, DONE, FULL);
+	send_pass(2, false);
+	is_step("done", NULL, "the source sends the next pass");
+	receive();
+	receive();
+	send_pass(3, false);
+	is_step("failed", "not stored an earlier pass", "but the target must store that one");
+	machine_end();
+
+	machine_begin();
 	state_set("d1", 1, COPY_SEALED);
 	whole_pass(1, true, DONE, DONE);
 	order(SUBJECT_COPY_CONFIRM, 6, "");

@@ -97,6 +97,9 @@ static const struct script_row rows[] = {
 	  "enter copy\n" SLOW_PASS(9) SLOW_PASS(8) SLOW_PASS(7) SLOW_PASS(6) "= copy\n" SLOW_PASS(5) "= seal" },
 	{ "a pass that ends early is repeated before anything stops", MIGRATION,
 	  "enter copy\n" EARLY_PASS "= copy\nnotes repeating it\n" PASS "= seal" },
+	{ "also if the target has seen only a broken stream", MIGRATION,
+	  "enter copy\n" GET_TICKET SEND(EARLY) "> m2 agentd.volume.receive\n< m2 volume.receive " FAILED("closed") "\n"
+	  "= copy\nnotes repeating it\n" PASS "= seal" },
 	{ "also if only the target reports it", MIGRATION,
 	  "enter copy\n" GET_TICKET SEND(DONE) "> m2 agentd.volume.receive\n< m2 volume.receive " EARLY "\n"
 	  "= copy\n" PASS "= seal" },
