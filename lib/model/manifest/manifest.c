@@ -421,6 +421,8 @@ static const struct codec_field service_fields[] = {
 	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
 	FIELD(struct service, follow_addresses, CODEC_STRV, FOR_CONTINUITY),
 	FIELD_KEY(struct service, expose, "check_ports", CODEC_STRV, FOR_CONTINUITY),
+	FIELD(struct service, movable, CODEC_BOOL, .flags = CODEC_OMIT, .feature = FEATURE_HEALING,
+	      .note = "heal and rebalance may move it, although it is bound to its machine"),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -694,7 +696,8 @@ static char *const not_the_container[] = {
 	"replicas",  "routes",		 "update",	     "pull",
 	"placement", "depends_on",	 "pre_deploy",	     "reachable_from",
 	"aliases",   "replace_with",	 "depends_on_start", "create_paths",
-	"traffic",   "follow_addresses", "check_ports",	     NULL,
+	"traffic",   "follow_addresses", "check_ports",	     "movable",
+	NULL,
 };
 
 bool service_key_is_outside(const char *key)

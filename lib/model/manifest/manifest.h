@@ -212,6 +212,7 @@ struct service {
 	int traffic;		       /* enum traffic_policy */
 	char **follow_addresses;       /* like `replace_with`, but only if an address changes */
 	char **expose;		       /* TCP ports, in decimal, that only other services use */
+	bool movable;		       /* see service_stays_bound() */
 	json_t *unknown;
 };
 

@@ -166,6 +166,8 @@ static const struct codec_field agent_start_fields[] = {
 	      .note = "it is not ready before it passes these tests"),
 	FIELD(struct agent_start, may_fail, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "any exit code finishes it"),
+	FIELD(struct agent_start, finished, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it counts as finished, and its process is not started"),
 	FIELD_END,
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);

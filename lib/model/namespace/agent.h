@@ -138,6 +138,7 @@ struct agent_start {
 	char *hostname;	  /* applies unless the service has one; may be NULL */
 	struct port_checks *expected; /* it is not ready before it passes these; may be NULL */
 	bool may_fail;		      /* any exit code finishes it */
+	bool finished;		      /* as in struct plan_slot */
 };
 /* The end of a container's output. It is never stored. */
 struct excerpt {

@@ -60,6 +60,9 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "gateways and resolvers prefer the replicas of their own region"),
 	FIELD(struct head_service, may_fail, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it runs once, and a rollback has accepted its failure"),
+	FIELD(struct head_service, ran_epoch, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "of the last commit that has run its pre_deploy, or a process that can "
+		      "finish"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {

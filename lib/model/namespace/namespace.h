@@ -45,6 +45,9 @@ struct head_service {
 	struct head_checks *checks;    /* NULL: a job, or an older version wrote the head */
 	bool near;		       /* TRAFFIC_NEAR is in effect */
 	bool may_fail;		       /* it runs once, and a rollback has accepted its failure */
+	/* Epoch of the last commit that has run its pre_deploy command or, if it can finish, its
+	 * process. 0: it has neither, or an older version has written the head. */
+	int64_t ran_epoch;
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {

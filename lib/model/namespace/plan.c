@@ -141,6 +141,8 @@ static const struct codec_field plan_slot_fields[] = {
 		      "leave"),
 	FIELD(struct plan_slot, keeps_address, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the new instance gets the address of the old one"),
+	FIELD(struct plan_slot, finished, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the new instance counts as finished, and its process is not started"),
 	FIELD_END,
 };
 const struct codec_schema plan_slot_schema = {
@@ -286,6 +288,8 @@ static const struct codec_field plan_fields[] = {
 	      .note = "kept instances that run but are not ready"),
 	FIELD(struct plan, finishing, CODEC_STRV,
 	      .note = "replaced instances of jobs whose runs may finish"),
+	FIELD(struct plan, migrations, CODEC_STRV,
+	      .note = "in a failover, the services whose pre_deploy or single run is repeated"),
 	FIELD(struct plan, followers, CODEC_STRV, .note = "services to restart after the commit"),
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
@@ -319,6 +323,14 @@ static const struct codec_field relocation_fields[] = {
 	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "bytes per second while the services run; absent: unlimited"),
 	FIELD(struct relocation, restart, CODEC_STRV, .note = "the services to restart"),
+	FIELD(struct relocation, pre_deploy, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a restart runs the pre_deploy commands of its services first"),
+	FIELD(struct relocation, yields, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a heal ends when another change needs the namespace"),
+	FIELD(struct relocation, shutdown, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machines of a heal still answer, and have announced a shutdown"),
+	FIELD(struct relocation, finished, CODEC_STRV,
+	      .note = "the instances on the machines of a heal that have finished"),
 	FIELD_END,
 };
 
@@ -350,6 +362,10 @@ static const struct codec_field failover_terms_fields[] = {
 	      .note = "the lost ones; the data in the VOLUMEs of images there is given up"),
 	FIELD(struct failover_terms, skipped, CODEC_PAIRS,
 	      .note = "the services that get no new instance, with the reasons"),
+	FIELD(struct failover_terms, leave_paths, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a service whose volume is filled may leave its host paths behind"),
+	FIELD(struct failover_terms, finished, CODEC_STRV,
+	      .note = "the instances on the lost machines that have finished"),
 	FIELD_END,
 };
 const struct codec_schema failover_terms_schema = SCHEMA(failover_terms);

@@ -111,6 +111,7 @@ struct plan_slot {
 	 * image has a VOLUME. If it has, the deploy fails. */
 	bool without_data;
 	bool keeps_address; /* replace: the new instance gets the address of the old one */
+	bool finished; /* the new instance counts as finished, and its process is not started */
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
@@ -189,6 +190,9 @@ struct plan {
 	char *hash;	    /* manifest_whole_hash */
 	char **unready;	    /* kept instances that run but are not ready */
 	char **finishing;   /* replaced instances of jobs whose runs may finish */
+	/* In a failover: the services whose pre_deploy command, or whose process if they run once,
+	 * has to run again. A failure of these does not fail the deploy. */
+	char **migrations;
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
 	char **near;	 /* the services that get `near` in the head */
@@ -221,6 +225,10 @@ struct relocation {
 	bool spread;	/* rebalance: spread the slots without a volume */
 	int64_t rate;	/* limit for the passes while the services run, bytes per second; 0: none */
 	char **restart; /* the services whose instances are replaced on their machines */
+	bool pre_deploy; /* with `restart`: their pre_deploy commands run first */
+	bool yields;	 /* with `heal`: it ends when another change needs the namespace */
+	bool shutdown;	 /* with `heal`: the machines still answer, and have announced a shutdown */
+	char **finished; /* with `heal`: ids of the instances on `from` that have finished */
 };
 DEFINE_MODEL(relocation);
 /* Accepts a NULL relocation. */
@@ -229,6 +237,8 @@ bool relocation_restarts(const struct relocation *relocation, const char *servic
 struct failover_terms {
 	char **machines;      /* the data in the VOLUMEs of their instances' images is given up */
 	struct pairs skipped; /* service → why it gets no new instance */
+	bool leave_paths;     /* a service whose volume is filled may leave its host paths behind */
+	char **finished;      /* ids of the instances on `machines` that have finished */
 };
 DEFINE_MODEL(failover_terms);
 struct plan_request {

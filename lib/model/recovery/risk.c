@@ -19,6 +19,10 @@ static const struct codec_field risk_request_fields[] = {
 	      .note = "the deploys of the failover are wanted"),
 	FIELD(struct risk_request, skipped, CODEC_PAIRS, .flags = CODEC_OMIT,
 	      .note = "NAMESPACE/SERVICE of what the failover leaves out, with the reasons"),
+	FIELD(struct risk_request, leave_paths, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a service whose volume is filled may leave its host paths behind"),
+	FIELD(struct risk_request, finished, CODEC_STRV,
+	      .note = "the instances on silent machines that have finished"),
 	FIELD_END,
 };
 const struct codec_schema risk_request_schema = SCHEMA(risk_request);

@@ -17,6 +17,8 @@ struct risk_request {
 	bool failover;		       /* the client has that verb */
 	bool deploys;		       /* the answer has the deploys of the failover */
 	struct pairs skipped;	       /* NAMESPACE/SERVICE → why the failover leaves it out */
+	bool leave_paths;	       /* this field and the next: see struct failover_terms */
+	char **finished;
 };
 DEFINE_MODEL(risk_request);
 
