@@ -158,7 +158,7 @@ const struct verb verbs[] = {
 	  "Copy an image to machines that lack it, without a registry", verb_image_push, 1, 1, NULL,
 	  &options_image_push, VERB_CHANGES, 0, VERBS_IMAGES, "shop-web:2 --to m2" },
 
-	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0, 0, NULL, NULL,
+	{ "route ls", "", "List routes and published ports", verb_route_ls, 0, 0, NULL, NULL,
 	  VERB_READS, 0, VERBS_ROUTES, "" },
 	{ "route trace", "URL", "Find the step at which a request fails", verb_route_trace, 1, 1,
 	  NULL, NULL, VERB_READS, 0, VERBS_ROUTES, "https://shop.example.com/cart" },

@@ -385,6 +385,7 @@ static struct plan *make(const struct plan_input *input)
 	volumes_plan(&planning);
 	emptied_warn(&planning);
 	routes_plan(&planning);
+	ports_plan(&planning);
 	find_changes(&planning);
 	renewal_snapshots(&planning);
 	diff_traffic(&planning);

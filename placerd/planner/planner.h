@@ -190,6 +190,11 @@ bool resolver_has_port(const struct machine_view *view, const struct host_port *
 /* Warns about the new ports that a machine's firewall may drop. Call it after placing the slots. */
 void firewall_warn(struct planning *planning);
 
+/* --- ports.c */
+
+/* Lists the published ports, and warns of those that move. Call it after all that can refuse. */
+void ports_plan(struct planning *planning);
+
 /* --- obstacle.c */
 
 /* Returns why the machine would refuse to start the service, or NULL. Unless `ret_hint` is NULL, it

@@ -2,6 +2,7 @@
  * back. */
 #include "placerd/recovery/recovery.h"
 
+#include "lib/model/namespace/published.h"
 #include "lib/model/rules/mounts.h"
 
 static bool answers(const struct scenario *scenario, const char *machine)
@@ -146,6 +147,21 @@ static const struct namespace_view *view_of(const struct scenario *scenario,
 	while (!streq(view->head->ns, row->ns))
 		view++;
 	return view;
+}
+
+static void add_ports(const struct comparison *c, struct risk_service *row)
+{
+	const struct namespace_view *old = view_of(&c->before, row), *new = view_of(&c->after, row);
+	_cleanup_(published_clear) struct published_ports before = { 0 };
+	struct published_ports after = { 0 };
+
+	published_add_committed(&before, old->manifest, head_service(old->head, row->service),
+				NULL);
+	published_add_committed(&after, new->manifest, head_service(new->head, row->service),
+				c->after.lost);
+	published_compare(&after, &before);
+	row->ports = after.ports;
+	row->n_ports = after.n_ports;
 }
 
 static void judge_service(const struct scenario *scenario, struct risk_service *row)
@@ -320,6 +336,8 @@ void loss_plan(const struct recovery_input *input, char *const *lost, struct ris
 		recover(&c.after, ret);
 	else
 		restore_cluster(&c.after, ret);
+	for (size_t i = 0; i < ret->n_services; i++)
+		add_ports(&c, &ret->services[i]);
 	if (strv_count(c.after.commands))
 		ret->commands = steal(c.after.commands);
 	ret->complete = is_complete(ret);

@@ -7,6 +7,7 @@
 #include "lib/model/manifest/derived.h"
 #include "lib/model/manifest/registry.h"
 #include "lib/model/namespace/assumption.h"
+#include "lib/model/namespace/published.h"
 #include "lib/model/namespace/takeover.h"
 
 const char *const slot_action_names[] = {
@@ -276,6 +277,8 @@ static const struct codec_field plan_fields[] = {
 		   .note = "machines that take part in the deploy"),
 	FIELD_LIST(struct plan, volumes, n_volumes, CODEC_LIST, &plan_volume_schema),
 	FIELD_LIST(struct plan, routes, n_routes, CODEC_LIST, &plan_route_schema),
+	FIELD_LIST(struct plan, ports, n_ports, CODEC_LIST, &published_port_schema,
+		   .note = "the published ports, also those that the plan closes"),
 	FIELD(struct plan, warnings, CODEC_STRV),
 	FIELD_LIST(struct plan, warning_details, n_warning_details, CODEC_LIST, &warning_schema,
 		   .note = "the warnings as fields"),

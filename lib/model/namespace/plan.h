@@ -181,6 +181,8 @@ struct plan {
 	size_t n_participants;
 	struct plan_route *routes;
 	size_t n_routes;
+	struct published_port *ports; /* see published.h; an older placerd sends none */
+	size_t n_ports;
 	char **warnings;
 	struct warning *warning_details; /* the same as fields; an older placerd sends none */
 	size_t n_warning_details;

@@ -1,6 +1,8 @@
 /* Schemas of the request for planned recoveries, and of its answer. */
 #include "lib/model/recovery/risk.h"
 
+#include "lib/model/namespace/published.h"
+
 const char *const risk_copy_names[] = { "none", "standby", "backup", "snapshot", "old-copy", NULL };
 
 static const struct codec_field risk_request_fields[] = {
@@ -34,6 +36,8 @@ static const struct codec_field risk_service_fields[] = {
 	FIELD_KEY(struct risk_service, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct risk_service, service, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct risk_service, routes, CODEC_STRV, .note = "they stop if no replica is left"),
+	FIELD_LIST(struct risk_service, ports, n_ports, CODEC_LIST, &published_port_schema,
+		   .note = "its published ports after the commands"),
 	COUNT_FIELD(replicas, .note = "as committed"),
 	COUNT_FIELD(left, .note = "replicas that serve after the loss"),
 	COUNT_FIELD(recovered, .note = "replicas after the commands"),

@@ -26,7 +26,9 @@ DEFINE_MODEL(risk_request);
  * leaves out those that keep a replica and recover in full. */
 struct risk_service {
 	char *ns, *service;
-	char **routes; /* their keys */
+	char **routes;		      /* their keys */
+	struct published_port *ports; /* see published.h; they have `from` and `to` */
+	size_t n_ports;
 	int64_t replicas;
 	int64_t left;	   /* of the replicas, after the loss */
 	int64_t recovered; /* after the commands */

@@ -129,7 +129,18 @@ static void show_lineage(const struct lineage *lineage)
 			      lineage->hosts.items[i].key);
 }
 
-static void show_head(const struct head *head, uint64_t sequence)
+static void show_ports(const struct workload *workload, const char *ns)
+{
+	_cleanup_(published_clear) struct published_ports list = workload_ports(workload, ns);
+
+	for (size_t i = 0; i < list.n_ports; i++) {
+		_cleanup_free_ char *text = published_text(&list.ports[i]);
+
+		terminal_line(stdout, "port       %s", text);
+	}
+}
+
+static void show_head(const struct workload *workload, const struct head *head, uint64_t sequence)
 {
 	const struct head_volume *volume;
 
@@ -161,6 +172,7 @@ static void show_head(const struct head *head, uint64_t sequence)
 	for (size_t i = 0; i < head->n_routes; i++)
 		terminal_line(stdout, "route      %s to %s", head->routes[i].key,
 			      head->routes[i].service);
+	show_ports(workload, head->ns);
 	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
 		terminal_line(stdout, "volume     %s on machine %s (%s, generation %lld)%s%s",
 			      volume->name, volume->machine, volume_driver_names[volume->driver],
@@ -183,7 +195,7 @@ int verb_ns_show(struct ployzctl *ctl, const struct command *command)
 	if (ctl->options.json)
 		return print_json(ctl, ns_view_json(&view), view.snapshot->mirror);
 	at = snapshot_head(view.snapshot, command->words[0]);
-	show_head(at->head, at->sequence);
+	show_head(&view.workload, at->head, at->sequence);
 	show_slots(&view.workload, at->head);
 	workload_report(&view.workload);
 	return EXIT_DONE;

@@ -1,5 +1,6 @@
 /* Ends the output of a committed deploy on a terminal with what its visitors get. */
 #include "lib/base/address.h"
+#include "lib/model/namespace/published.h"
 #include "ployzctl/client/deploy/brief.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/gateway/hosts.h"
@@ -96,14 +97,34 @@ static int compare_routes(const void *a, const void *b)
 	return rank_of(first) - rank_of(second) ?: strcmp(first->key, second->key);
 }
 
-static void print_urls(struct ployzctl *ctl, const char *ns)
+static void print_ports(const struct deploy_task *task, const struct head *head)
 {
+	_cleanup_(published_clear) struct published_ports list = { 0 };
+
+	for (size_t i = 0; i < head->n_services; i++)
+		published_add_committed(&list, task->manifest, &head->services[i],
+					task->failover ? task->failover->machines : NULL);
+	for (size_t i = 0; i < list.n_ports; i++) {
+		_cleanup_free_ char *text = published_text(&list.ports[i]);
+
+		terminal_line(stdout, "port %s", text);
+	}
+}
+
+/* Prints the published ports, and then the URLs of the routes. */
+static void print_addresses(const struct deploy_task *task, const char *ns)
+{
+	struct ployzctl *ctl = task->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(route_list_freep) struct route_list *list = NULL;
 	_cleanup_(head_freep) struct head *head = NULL;
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL), *gateway = NULL;
 
-	if (await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, (void *)&head, &failure) == 0)
+	if (await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, (void *)&head, &failure) ==
+		    0 &&
+	    head)
+		print_ports(task, head);
+	if (head && head->n_routes)
 		await_machine(ctl, SUBJECT_ROUTED_ROUTES, ctl->local, NULL, REQUEST_USEC,
 			      (void *)&list, &failure);
 	if (failure_is_set(&failure))
@@ -278,6 +299,14 @@ static bool has_routes(const struct manifest *manifest)
 	return false;
 }
 
+static bool has_ports(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (manifest->services[i].n_publish)
+			return true;
+	return false;
+}
+
 void ending_print(const struct deploy_task *task, const struct deploy *record, char *const *absent)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -289,6 +318,6 @@ void ending_print(const struct deploy_task *task, const struct deploy *record, c
 		return;
 	if (task->failover || is_failover(task->plan))
 		print_verdict(task, is_site ? "site" : "namespace");
-	if (is_site && !ctl->ended)
-		print_urls(ctl, record->ns);
+	if ((is_site || has_ports(task->manifest)) && !ctl->ended)
+		print_addresses(task, record->ns);
 }

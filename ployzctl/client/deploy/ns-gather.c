@@ -10,6 +10,8 @@ static json_t *head_json(const struct head *head, const struct workload *workloa
 
 	if (workload && head->n_services + head->n_volumes)
 		readiness_annotate(workload, head, json);
+	if (workload)
+		workload_ports_json(workload, head->ns, json);
 	json_object_set_new(json, "sequence", json_integer((json_int_t)sequence));
 	return json;
 }

@@ -1,4 +1,5 @@
 /* Formats a plan as a tree (pure). */
+#include "lib/model/namespace/published.h"
 #include "ployzctl/client/deploy/brief.h"
 
 static const char *const signs[] = {
@@ -79,6 +80,30 @@ static void routes(const struct plan *plan, bool brief, char ***lines)
 					   route_signs[route->action], route->key,
 					   route->service ? " to " : "",
 					   route->service ? route->service : ""));
+	}
+}
+
+static const char *port_sign(const struct published_port *port)
+{
+	if (!port->machines)
+		return "-";
+	if (!port->from && !port->to)
+		return "=";
+	return !port->from && strv_count(port->to) == strv_count(port->machines) ? "+" : "~";
+}
+
+static void ports(const struct plan *plan, bool brief, char ***lines)
+{
+	if (plan->n_ports && !brief)
+		strv_push(lines, xstrdup("  published ports"));
+	for (size_t i = 0; i < plan->n_ports; i++) {
+		const struct published_port *port = &plan->ports[i];
+		_cleanup_free_ char *text = published_text(port);
+
+		/* The brief form leaves out a port that stays, and one that has a warning. */
+		if (!brief || !port->from != !port->to)
+			strv_push(lines, xasprintf(brief ? "  %s port %s" : "    %s %s",
+						   port_sign(port), text));
 	}
 }
 
@@ -198,6 +223,7 @@ char **tree_plan(const struct plan *plan, const struct node *source)
 	settings(plan, &lines);
 	slots(plan, &lines);
 	routes(plan, false, &lines);
+	ports(plan, false, &lines);
 	volumes(plan, false, &lines);
 	participants(plan, &lines);
 	totals(plan, &lines);
@@ -322,6 +348,7 @@ char **tree_brief(const struct plan *plan)
 						   slot->stays_hint ?: ""));
 	}
 	routes(plan, true, &lines);
+	ports(plan, true, &lines);
 	volumes(plan, true, &lines);
 	for (char **machine = plan->unreachable; machine && *machine; machine++)
 		strv_push(&lines, xasprintf("  machine %s does not answer", *machine));

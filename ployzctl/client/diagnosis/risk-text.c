@@ -1,4 +1,5 @@
 /* Prints planned recoveries: one loss in full, or a table of several. */
+#include "lib/model/namespace/published.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define LINE "  %-8s "
@@ -28,6 +29,22 @@ static char *name_of(const struct risk_service *service)
 	return xasprintf("service %s/%s", service->ns, service->service);
 }
 
+static void print_ports(FILE *to, const struct risk_service *service)
+{
+	for (size_t i = 0; i < service->n_ports; i++) {
+		const struct published_port *port = &service->ports[i];
+		_cleanup_free_ char *old = machines_phrase(port->from ?: port->machines);
+		_cleanup_free_ char *new = machines_phrase(port->to);
+
+		if (port->to)
+			terminal_line(to, LINE "port %s moves from %s to %s", "", port->label, old,
+				      new);
+		else
+			terminal_line(to, LINE "port %s %s on %s", "", port->label,
+				      port->from ? "closes" : "stays", old);
+	}
+}
+
 static void print_service(FILE *to, const struct risk_service *service)
 {
 	_cleanup_free_ char *name = name_of(service);
@@ -45,6 +62,7 @@ static void print_service(FILE *to, const struct risk_service *service)
 			      service->recovered ? "it does not get all replicas back"
 						 : "it stays down",
 			      service->reason);
+	print_ports(to, service);
 }
 
 static void print_volume(FILE *to, const struct risk_volume *volume)
@@ -102,6 +120,11 @@ static bool needs_missing(const struct risk_loss *loss, const struct risk_servic
 	return false;
 }
 
+static bool loses_port(const struct risk_service *service)
+{
+	return service->n_ports && service->ports[0].from;
+}
+
 void risk_print_returning(FILE *to, const struct risk_loss *loss)
 {
 	for (size_t i = 0; i < loss->n_services; i++) {
@@ -115,6 +138,11 @@ void risk_print_returning(FILE *to, const struct risk_loss *loss)
 				      name, service->needs);
 		else if (service->recovered > service->left)
 			terminal_line(to, LINE "%s", "returns", name);
+		else if (loses_port(service))
+			terminal_line(to, LINE "%s", "runs", name);
+		else
+			continue;
+		print_ports(to, service);
 	}
 }
 
@@ -158,7 +186,7 @@ static char *first_of(char *const *names)
 	return xasprintf("%s and %zu more", names[0], count - 1);
 }
 
-/* Sites come first, and then the services that have none. */
+/* Sites come first, and then the published ports and the services that have neither. */
 static char *stopped_text(const struct risk_loss *loss)
 {
 	_cleanup_(strv_freep) char **names = NULL;
@@ -166,10 +194,17 @@ static char *stopped_text(const struct risk_loss *loss)
 	for (size_t i = 0; i < loss->n_services; i++)
 		if (!loss->services[i].left || loss->services[i].needs)
 			add_sites(&loss->services[i], &names);
-	for (size_t i = 0; i < loss->n_services; i++)
-		if (!loss->services[i].left && !loss->services[i].routes)
-			strv_push(&names, xasprintf("%s/%s", loss->services[i].ns,
-						    loss->services[i].service));
+	for (size_t i = 0; i < loss->n_services; i++) {
+		const struct risk_service *service = &loss->services[i];
+
+		if (service->left)
+			continue;
+		if (!service->routes && !service->n_ports)
+			strv_push(&names, xasprintf("%s/%s", service->ns, service->service));
+		for (size_t j = 0; j < service->n_ports; j++)
+			strv_push(&names, xasprintf("%s/%s on %s", service->ns, service->service,
+						    service->ports[j].label));
+	}
 	return first_of(names);
 }
 

@@ -80,6 +80,30 @@ const struct service *workload_spec(const struct workload *workload, const struc
 					    : NULL;
 }
 
+struct published_ports workload_ports(const struct workload *workload, const char *ns)
+{
+	struct published_ports list = { 0 };
+
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
+		const struct release *release = map_get(&workload->releases, head->ns);
+
+		if (!release || (ns && !streq(ns, head->ns)))
+			continue;
+		for (size_t j = 0; j < head->n_services; j++)
+			published_add_committed(&list, release->manifest, &head->services[j], NULL);
+	}
+	return list;
+}
+
+void workload_ports_json(const struct workload *workload, const char *ns, json_t *json)
+{
+	_cleanup_(published_clear) struct published_ports list = workload_ports(workload, ns);
+
+	if (list.n_ports)
+		json_object_set_new(json, "ports", published_json(&list, NULL));
+}
+
 /* Also matches "timed out", which curl and wget print when their own time limit expires. */
 bool workload_is_slow(const struct instance *instance)
 {

@@ -5,6 +5,7 @@
 #ifndef PLOYZ_PLOYZCTL_WORKLOAD_H
 #define PLOYZ_PLOYZCTL_WORKLOAD_H
 
+#include "lib/model/namespace/published.h"
 #include "lib/model/problem/problem.h"
 #include "ployzctl/core/core.h"
 
@@ -109,6 +110,11 @@ struct slot_state workload_state(const struct workload *workload, const char *ma
 /* Returns the service in the committed manifest, or NULL if that is not available. */
 const struct service *workload_spec(const struct workload *workload, const struct head *head,
 				    const struct head_service *service);
+/* Returns the published ports of a namespace, or of all if `ns` is NULL, as far as their manifests
+ * are available. The caller clears the list. */
+struct published_ports workload_ports(const struct workload *workload, const char *ns);
+/* Adds those ports to a JSON object as `ports`, unless there are none. */
+void workload_ports_json(const struct workload *workload, const char *ns, json_t *json);
 /* Whether the instance, which may be NULL, has been ready, and its probe now takes too long. */
 bool workload_is_slow(const struct instance *instance);
 /* Returns the next step for a service that answers too slowly. The caller owns it. */

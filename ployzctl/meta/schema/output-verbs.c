@@ -8,6 +8,7 @@
 #include "lib/model/gateway/traffic.h"
 #include "lib/model/gateway/trust.h"
 #include "lib/model/manifest/policy.h"
+#include "lib/model/namespace/published.h"
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/app/project/watch.h"
 #include "ployzctl/automation/protect/protect.h"
@@ -44,10 +45,12 @@ OBJECT(intent, HAS("applied", STRUCT, OF(watermark_schema)), HAS("mirror", BOOL)
 OBJECT(observation, HAS("machine", NAME), HAS("daemon", NAME), MAY_HAVE("version", STRING),
        MAY_HAVE("error", STRING), HAS("took_ms", INT),
        MAY_HAVE("status", CUSTOM, .custom = &verbatim_custom, .note = "the daemon's answer"));
-OBJECT(routes, MAY_HAVE_ALL(route_list_schema), HAS("machine", NAME));
+#define PORTS MAY_HAVE("ports", LIST, OF(published_port_schema))
+OBJECT(routes, MAY_HAVE_ALL(route_list_schema), HAS("machine", NAME), PORTS);
 OBJECT(status, HAS("problems", LIST, OF(problem_schema)), HAS("intent", STRUCT, OF(intent_output)),
        HAS("deploys", LIST, OF(deploy_schema)), HAS("observation", LIST, OF(observation_output)),
-       HAS("routes", LIST, OF(routes_output)), MAY_HAVE("store", STRUCT, OF(store_usage_schema)),
+       HAS("routes", LIST, OF(routes_output)), PORTS,
+       MAY_HAVE("store", STRUCT, OF(store_usage_schema)),
        MAY_HAVE_ALL(lease_list_schema), MAY_HAVE("schedules", LIST, OF(schedule_output)),
        MAY_HAVE("offsite", STRUCT, OF(offsite_state_schema)),
        HAS("readiness", LIST, OF(readiness_output)),
@@ -76,7 +79,7 @@ OBJECT(page, HAS("url", STRING, .note = "with the token"));
 /* --- namespaces, secrets and images */
 
 OBJECT(head, HAS_ALL(head_schema), MAY_HAVE("readiness", LIST, OF(readiness_output)),
-       MAY_HAVE_ALL(problem_list_schema), HAS("sequence", INT));
+       MAY_HAVE_ALL(problem_list_schema), HAS("sequence", INT), PORTS);
 OBJECT(difference, HAS("namespace", NAME), HAS("part", STRING), MAY_HAVE("field", STRING),
        MAY_HAVE("from", STRING), MAY_HAVE("to", STRING));
 OBJECT(recipient, HAS_ALL(recipient_schema), LACKS("key"));

@@ -111,9 +111,14 @@ int verb_events(struct ployzctl *ctl, const struct command *command);
 
 /* --- route.c */
 
-/* Asks each member's gateway; the value of an answer is a struct route_list. Returns like
- * await_answer(). */
-int route_gather(struct ployzctl *ctl, struct answers *ret, struct failure *failure);
+struct route_report {
+	struct snapshot *snapshot;
+	struct workload workload; /* has only the manifests */
+};
+/* Reads the log and the committed manifests, for workload_ports(). A manifest that cannot be read
+ * is not a failure. Returns like await_answer(). */
+int route_report_read(struct ployzctl *ctl, struct route_report *ret, struct failure *failure);
+void route_report_clear(struct route_report *report);
 int verb_route_ls(struct ployzctl *ctl, const struct command *command);
 
 /* --- dns.c */

@@ -1,4 +1,5 @@
-/* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
+/* `ployzctl route ls`: lists the routes in effect on each machine's gateway, and the published
+ * ports. */
 #include "lib/model/problem/problem.h"
 #include "ployzctl/core/older.h"
 #include "ployzctl/report/inspect/inspect.h"
@@ -7,6 +8,7 @@
 
 struct routes {
 	struct table table;
+	struct published_ports ports;
 	char **errors; /* printed after the table */
 	int code;
 };
@@ -62,11 +64,15 @@ static void add_route(struct routes *routes, const char *machine, const struct r
 					    route->key, service, machine, route->lacks));
 }
 
-static void print_json(const char *machine, const struct route_list *list)
+static void print_json(const struct routes *routes, const char *machine,
+		       const struct route_list *list)
 {
+	_cleanup_json_ json_t *ports = published_json(&routes->ports, machine);
 	json_t *json = codec_encode(&route_list_schema, list);
 
 	json_object_set_new(json, "machine", json_string(machine));
+	if (json_array_size(ports))
+		json_object_set(json, "ports", ports);
 	session_json_value(older_fields(json));
 }
 
@@ -89,19 +95,51 @@ static void add_gateway(struct routes *routes, const char *machine, const struct
 static void routes_clear(struct routes *routes)
 {
 	table_clear(&routes->table);
+	published_clear(&routes->ports);
 	strv_free(routes->errors);
 }
 
-int route_gather(struct ployzctl *ctl, struct answers *ret, struct failure *failure)
+static void print_ports(const struct published_ports *list)
 {
-	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(strv_freep) char **machines = NULL;
-	const int r = snapshot_read(ctl, &snapshot, failure);
+	_cleanup_(table_clear) struct table table = { 0 };
 
-	if (r < 0)
-		return r;
-	machines = snapshot_machines(snapshot);
-	return await_machines(ctl, SUBJECT_ROUTED_ROUTES, machines, NULL, REQUEST_USEC, ret);
+	table_init(&table, (const char *const[]){ "PUBLISHED PORT", "SERVICE", "MACHINE", NULL });
+	for (size_t i = 0; i < list->n_ports; i++) {
+		const struct published_port *port = &list->ports[i];
+		_cleanup_free_ char *service = xasprintf("%s/%s", port->ns, port->service);
+
+		for (char **machine = port->machines; *machine; machine++)
+			table_row(&table, port->label, service, *machine);
+	}
+	table_print(&table);
+}
+
+static void print_tables(const struct routes *routes)
+{
+	const bool has_routes = !table_is_empty(&routes->table);
+
+	if (has_routes || !routes->ports.n_ports)
+		table_print(&routes->table);
+	if (has_routes && routes->ports.n_ports)
+		terminal_line(stdout, "%s", "");
+	if (routes->ports.n_ports)
+		print_ports(&routes->ports);
+}
+
+int route_report_read(struct ployzctl *ctl, struct route_report *ret, struct failure *failure)
+{
+	const int r = snapshot_read(ctl, &ret->snapshot, failure);
+
+	ret->workload = (struct workload){ .ctl = ctl,
+					   .snapshot = ret->snapshot,
+					   .wait_usec = REQUEST_USEC };
+	return r < 0 ? r : workload_read_manifests(&ret->workload);
+}
+
+void route_report_clear(struct route_report *report)
+{
+	workload_clear(&report->workload);
+	snapshot_free(report->snapshot);
 }
 
 int verb_route_ls(struct ployzctl *ctl, _unused_ const struct command *command)
@@ -111,12 +149,18 @@ int verb_route_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 	_cleanup_(routes_clear) struct routes routes = { .code = EXIT_DONE };
+	_cleanup_(route_report_clear) struct route_report report = { 0 };
+	_cleanup_(strv_freep) char **machines = NULL;
 	int code = session_open(ctl);
 
 	if (code)
 		return code;
-	if (route_gather(ctl, &answers, &failure) < 0)
+	if (route_report_read(ctl, &report, &failure) < 0)
 		return await_report(ctl, &failure);
+	machines = snapshot_machines(report.snapshot);
+	if (await_machines(ctl, SUBJECT_ROUTED_ROUTES, machines, NULL, REQUEST_USEC, &answers) < 0)
+		return await_report(ctl, &failure);
+	routes.ports = workload_ports(&report.workload, NULL);
 	table_init(&routes.table, heading);
 	routes.table.optional = "KIND,PORT,SERVERS";
 	for (size_t i = 0; i < answers.count; i++) {
@@ -128,11 +172,15 @@ int verb_route_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 			continue;
 		}
 		if (ctl->options.json)
-			print_json(answer->machine, answer->value);
+			print_json(&routes, answer->machine, answer->value);
 		add_gateway(&routes, answer->machine, answer->value);
 	}
 	if (!ctl->options.json)
-		table_print(&routes.table);
+		print_tables(&routes);
+	if (report.workload.unread.n_problems)
+		terminal_line(stderr,
+			      "warning: cannot list all published ports: a manifest cannot be "
+			      "read; run `ployzctl doctor`");
 	for (char **error = routes.errors; error && *error; error++)
 		session_refuse(FAILURE_NOT_READY, NULL, "%s", *error);
 	return routes.code;

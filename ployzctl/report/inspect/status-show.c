@@ -400,6 +400,7 @@ json_t *status_json(const struct status *status, const struct problem_list *prob
 		json_object_update_new(json, codec_encode(&lease_list_schema, status->leases));
 	add_schedules(status, json);
 	add_notes(status, json);
+	workload_ports_json(&status->workload, NULL, json);
 	if (status->offsite)
 		json_object_set_new(json, "offsite",
 				    codec_encode(&offsite_state_schema, status->offsite));

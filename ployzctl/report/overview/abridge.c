@@ -19,6 +19,7 @@ static const struct {
 	[PART_NAMESPACES] = { "ns ls", false, 2, 0 },
 	[PART_SERVICES] = { "ps", true, 1, 0 },
 	[PART_ROUTES] = { "route ls", false, 1, 0 },
+	[PART_PORTS] = { "route ls", false, 1, 0 },
 	[PART_VOLUMES] = { "volume ls", true, 1, 0 },
 	[PART_SCHEDULES] = { "schedule ls", false, 1, 0 },
 	[PART_CHANGES] = { "events", true, 1, 8 },

@@ -22,12 +22,19 @@
 		       .note = "replicas that cannot be observed")
 
 const char *const overview_part_names[] = {
-	[PART_UNKNOWN] = "unknown",	  [PART_PROBLEMS] = "problems",
-	[PART_OPERATIONS] = "operations", [PART_FAILURES] = "failures",
-	[PART_MACHINES] = "machines",	  [PART_NAMESPACES] = "namespaces",
-	[PART_SERVICES] = "services",	  [PART_ROUTES] = "routes",
-	[PART_VOLUMES] = "volumes",	  [PART_SCHEDULES] = "schedules",
-	[PART_CHANGES] = "changes",	  [PART_COUNT] = NULL,
+	[PART_UNKNOWN] = "unknown",
+	[PART_PROBLEMS] = "problems",
+	[PART_OPERATIONS] = "operations",
+	[PART_FAILURES] = "failures",
+	[PART_MACHINES] = "machines",
+	[PART_NAMESPACES] = "namespaces",
+	[PART_SERVICES] = "services",
+	[PART_ROUTES] = "routes",
+	[PART_PORTS] = "ports",
+	[PART_VOLUMES] = "volumes",
+	[PART_SCHEDULES] = "schedules",
+	[PART_CHANGES] = "changes",
+	[PART_COUNT] = NULL,
 };
 const char *const overview_lease_names[] = { "unknown", "free", "held", "expired", NULL };
 
@@ -166,6 +173,19 @@ static const struct codec_field overview_route_fields[] = {
 static const struct codec_schema overview_route_schema = SCHEMA(overview_route);
 #undef ITEM
 
+#define ITEM overview_port
+static const struct codec_field overview_port_fields[] = {
+	NAMESPACE,
+	WORD(service),
+	TEXT(label, PHRASE_MAX, .note = "as in published_port"),
+	FLAG(loopback),
+	FIELD_KEY(struct ITEM, n_machines, "machine_count", CODEC_INT),
+	FIELD(struct ITEM, machines, CODEC_STRV),
+	FIELD_END,
+};
+static const struct codec_schema overview_port_schema = SCHEMA(overview_port);
+#undef ITEM
+
 #define ITEM overview_volume
 static const struct codec_field overview_volume_fields[] = {
 	NAMESPACE,
@@ -238,6 +258,7 @@ static const struct codec_field overview_fields[] = {
 	LIST(PART_NAMESPACES, namespaces, namespace, "intent"),
 	LIST(PART_SERVICES, services, service, "intent"),
 	LIST(PART_ROUTES, routes, route, "intent"),
+	LIST(PART_PORTS, ports, port, "intent: published ports"),
 	LIST(PART_VOLUMES, volumes, volume, "intent"),
 	LIST(PART_SCHEDULES, schedules, schedule, "intent"),
 	LIST(PART_CHANGES, changes, change, "intent: newest first"),

@@ -76,6 +76,12 @@ struct overview_route {
 	char *observed_fault;
 	struct route_figures *observed_traffic;
 };
+struct overview_port {
+	char *ns, *service, *label;
+	bool loopback;
+	int64_t n_machines;
+	char **machines;
+};
 struct overview_volume {
 	char *ns, *name, *machine;
 	char *observed_state;
@@ -112,6 +118,7 @@ enum overview_part {
 	PART_NAMESPACES,
 	PART_SERVICES,
 	PART_ROUTES,
+	PART_PORTS,
 	PART_VOLUMES,
 	PART_SCHEDULES,
 	PART_CHANGES,
@@ -133,6 +140,7 @@ struct overview {
 	struct overview_namespace *namespaces;
 	struct overview_service *services;
 	struct overview_route *routes;
+	struct overview_port *ports;
 	struct overview_volume *volumes;
 	struct overview_schedule *schedules;
 	struct overview_change *changes;

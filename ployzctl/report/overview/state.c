@@ -61,6 +61,25 @@ static void add_machine(struct overview *overview, const struct status *status,
 
 /* --- services */
 
+static void add_ports(struct overview *overview, const struct overview_service *service,
+		      const struct service *spec)
+{
+	_cleanup_(published_clear) struct published_ports list = { 0 };
+
+	published_add(&list, service->ns, spec, service->machines);
+	for (size_t i = 0; i < list.n_ports; i++) {
+		const struct overview_port item = { .ns = xstrdup(service->ns),
+						    .service = xstrdup(service->name),
+						    .label = steal(list.ports[i].label),
+						    .loopback = list.ports[i].loopback,
+						    .n_machines = service->n_machines,
+						    .machines = steal(list.ports[i].machines) };
+
+		overview_add(overview, PART_PORTS, &item,
+			     service->observed_ready < service->replicas);
+	}
+}
+
 static void add_service(struct overview *overview, const struct workload *workload,
 			const struct head *head, const struct head_service *service,
 			struct overview_namespace *sum)
@@ -91,6 +110,7 @@ static void add_service(struct overview *overview, const struct workload *worklo
 	sum->replicas += item.replicas;
 	sum->observed_ready += item.observed_ready;
 	sum->observed_unknown += item.observed_unknown;
+	add_ports(overview, &item, spec);
 	overview_add(overview, PART_SERVICES, &item, tally.ready < tally.wanted);
 }
 

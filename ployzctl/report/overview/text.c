@@ -212,6 +212,14 @@ static void put_route(struct page *page, const void *item)
 	put(page, "]");
 }
 
+static void put_port(struct page *page, const void *item)
+{
+	const struct overview_port *port = item;
+
+	put(page, "%s to %s/%s on ", port->label, port->ns, port->service);
+	put_machines(page, port->machines, port->n_machines);
+}
+
 static void put_volume(struct page *page, const void *item)
 {
 	const struct overview_volume *volume = item;
@@ -277,6 +285,7 @@ static const struct {
 	[PART_NAMESPACES] = { "NAMESPACES (intent)", "namespace", put_namespace },
 	[PART_SERVICES] = { "SERVICES (intent)", "service", put_service },
 	[PART_ROUTES] = { "ROUTES (intent)", "route", put_route },
+	[PART_PORTS] = { "PUBLISHED PORTS (intent)", "published port", put_port },
 	[PART_VOLUMES] = { "VOLUMES (intent)", "volume", put_volume },
 	[PART_SCHEDULES] = { "SCHEDULES (intent)", "schedule", put_schedule },
 	[PART_CHANGES] = { "LATEST CHANGES (intent)", "change", put_change },

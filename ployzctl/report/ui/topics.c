@@ -159,6 +159,20 @@ static int gather_layout(struct ployzctl *ctl, char *const *arguments, json_t **
 	return 0;
 }
 
+/* ports: the published ports of all namespaces. */
+static int gather_ports(struct ployzctl *ctl, _unused_ char *const *arguments, json_t **ret,
+			struct failure *failure)
+{
+	_cleanup_(route_report_clear) struct route_report report = { 0 };
+	const int r = route_report_read(ctl, &report, failure);
+
+	if (r < 0)
+		return r;
+	*ret = json_object();
+	workload_ports_json(&report.workload, NULL, *ret);
+	return 0;
+}
+
 /* --- revisions */
 
 /* Variables and files often have a password that should have been a secret. */
@@ -309,6 +323,7 @@ static const struct topic topics[] = {
 	{ "usage", 1, 1, gather_usage, 2 * SECOND_USEC, false },
 	{ "traffic", 1, 1, gather_traffic, 5 * SECOND_USEC, false },
 	{ "layout", 1, 1, gather_layout, 0, true },
+	{ "ports", 0, 0, gather_ports, 0, true },
 	{ "history", 1, 1, gather_history, 0, true },
 	{ "diff", 3, 4, gather_diff, 0, false },
 	{ "copies", 0, 0, gather_copies, 10 * SECOND_USEC, true },

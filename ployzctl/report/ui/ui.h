@@ -4,7 +4,8 @@
  * as long as a page is open. Everything else is a topic, which is gathered only while a page
  * watches it.
  *
- * It may use syntax/, core/, diagnosis/, deploy/, copies/, setup/, inspect/, web/ and lib/. */
+ * It may use syntax/, core/, workload/, diagnosis/, deploy/, copies/, setup/, inspect/, web/ and
+ * lib/. */
 #ifndef PLOYZ_PLOYZCTL_UI_H
 #define PLOYZ_PLOYZCTL_UI_H
 

@@ -42,6 +42,12 @@ is "$(status '/watch?page=other&topic=status' -H "$token")" 404 'so is another p
 is "$(status "/watch?page=$page&topic=history/shop&topic=history/blog&topic=logs/shop" -H "$token")" 200 'a page chooses its topics'
 ok 'a topic has a value' within 30 grep -qF '"key":"history/shop","value":[{"revision":1' "$work/stream"
 ok 'or an error' within 30 grep -q '"key":"history/blog","error":"cannot find namespace blog' "$work/stream"
+bus "$bus_url" append ployz.v1.manifest.voice '{"namespace":"voice","revision":1,"manifest":{"namespace":"voice","services":
+	{"talk":{"image":"t","ports":{"p":{"port":80}},"publish":[{"port":"p","host_port":9987,"address":"0.0.0.0"}]}}}}' any >/dev/null
+status "/watch?page=$page&topic=ports" -H "$token" >/dev/null
+bus "$bus_url" append ployz.v1.intent.namespace.voice '{"namespace":"voice","revision":1,"release":1,
+	"services":[{"name":"talk","slots":[{"slot":0,"instance":"t0","machine":"m1"}]}]}' any >/dev/null
+ok 'the published ports follow the log' within 30 grep -q '"key":"ports".*"label":"9987/tcp","machines":\["m1"\]' "$work/stream"
 
 kill -TERM "$ui_pid"
 wait "$ui_pid"

@@ -38,7 +38,9 @@ static const struct row rows[] = {
 	      "{'service':'b','to':'m2'}",
 	      "replace b.0 m2 from m1 stop-first\nwarning: services a and b both use the loopback "
 	      "address or the files of their machine, but run on m1 and m2; if they belong on one "
-	      "machine, give both " CHOOSE "needs m1 m2") },
+	      "machine, give both " CHOOSE
+	      "warning: service b takes its published port 127.0.0.1:8002/tcp (loopback) from "
+	      "machine m1 to machine m2, so its clients must connect there\nneeds m1 m2") },
 	{ ROW("two placements are intent", "m1; m2", NOTHING, "", LOOPBACK(ON("m1"), ON("m2")),
 	      "start a.0 m1\nstart b.0 m2\nneeds m1 m2") },
 

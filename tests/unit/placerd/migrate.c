@@ -47,7 +47,8 @@ static const struct row rows[] = {
 	      DB_MOVES
 	      "warning: service db listens on ports of machine m2 before the commit; if the "
 	      "migration fails, what clients have written there is only in the new "
-	      "copy\nneeds m1 m2") },
+	      "copy\nwarning: service db takes its published port 5432/tcp (loopback by default) "
+	      "from machine m1 to machine m2, so its clients must connect there\nneeds m1 m2") },
 	{ ROW("without a slot, none of several copies is known to be current",
 	      "m1; m2; m3; volume data=m1; volume data=m3", DB_WEB(",'replicas':0", ""),
 	      "web.0@m1=ready", TO_M2("db"),

@@ -86,6 +86,7 @@ export function clusterView(cluster) {
 
 	return {
 		title: 'Cluster',
+		topics: ['ports'],
 		content: [
 			h('div', { class: `verdict ${tone}` }, mark(tone), heading(label, summary.filter(Boolean).join(' · '))),
 			heads.map(({ namespace, open }) => open && notice('busy', `Deploy ${open.deploy} of namespace ${namespace} is open. `,

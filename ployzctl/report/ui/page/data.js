@@ -61,7 +61,8 @@ function recoveryTable(cluster) {
 
 			return { key: machines.join(), cells: [
 				machines.map(cluster.nameOf).join(', '),
-				stopped.length ? stopped.map(({ namespace, service, routes }) => h('div', {}, routes?.join(', ') ?? `${namespace}/${service}`)) : muted('nothing'),
+				stopped.length ? stopped.map(({ namespace, service, routes, ports = [] }) =>
+					h('div', {}, [...routes ?? [`${namespace}/${service}`], ...ports.map(port => `port ${port.label}`)].join(', '))) : muted('nothing'),
 				changes ? 'continue' : badge({ label: 'stop', tone: 'warn' }),
 				[!complete && badge({ label: 'not everything returns', tone: 'bad' }), commands.map(line => h('div', {}, command(cluster.named(line))))],
 			] };

@@ -6,6 +6,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ slot: number, instance: string, machine: string, deploy: string }} Slot
  * @typedef {{ name: string, slots?: Slot[], schedule?: object }} Service
  * @typedef {{ key: string, service: string, options?: { tls?: unknown } }} Route
+ * @typedef {{ namespace: string, service: string, label: string, machines?: string[] }} Port
  * @typedef {{ name: string, machine: string, mode?: string, unsaved?: boolean, standbys?: string[] }} Volume
  * @typedef {{ source: string, revision?: number, operator?: string, at?: string, volumes?: object[] }} Lineage
  * @typedef {{ namespace: string, revision?: number, deploy?: string, verb?: string, operator?: string, why?: string, at?: string,
@@ -40,10 +41,10 @@ import { entries, store, topic } from './store.js';
  * @typedef {[ageMs: number, requests: number, errors: number, totalMs: number]} Point
  * @typedef {{ point_ms: number, routes: { keys: string[], points: Point[] }[], errors: string[] }} Traffic
  * @typedef {{ machines: string[], changes: boolean, complete: boolean, commands?: string[],
- *   services?: { namespace: string, service: string, routes?: string[], left: number, needs?: string }[],
+ *   services?: { namespace: string, service: string, routes?: string[], ports?: Port[], left: number, needs?: string }[],
  *   volumes?: { namespace: string, volume: string, copy: string, taken?: string, refused?: string[] }[] }} Loss
  * @typedef {{ status: Status, usage: Usage[], traffic: Traffic, layout: Record<string, { image: string, volumes: string[] }>, history: Revision[],
- *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[], risk: { losses?: Loss[] } }} Topics
+ *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[], risk: { losses?: Loss[] }, ports: { ports?: Port[] } }} Topics
  */
 /**
  * @typedef {'good' | 'busy' | 'warn' | 'bad' | 'unknown' | 'idle'} Tone Each has its own colour and its own shape.

@@ -15,10 +15,18 @@ function isPaused(namespace) {
 	return entries('intent', 'route_pause').some(pause => pause.namespace === namespace && pause.paused);
 }
 
-/** @param {Head} head */
-function hosts({ routes = [] }) {
-	if (!routes.length) return muted('none');
-	return [routes[0].key, routes.length > 1 && muted(` and ${routes.length - 1} more`)];
+/** @param {Cluster['nameOf']} nameOf @param {string} namespace */
+function publishedPorts(nameOf, namespace) {
+	return (topic('ports').value?.ports ?? []).filter(port => port.namespace === namespace)
+		.map(port => ({ ...port, where: `on ${port.machines?.map(nameOf).join(', ')}` }));
+}
+
+/** @param {Cluster['nameOf']} nameOf @param {Head} head */
+function hosts(nameOf, { namespace, routes = [] }) {
+	const all = [...routes.map(route => route.key), ...publishedPorts(nameOf, namespace).map(({ label, where }) => `${label} ${where}`)];
+
+	if (!all.length) return muted('none');
+	return [all[0], all.length > 1 && muted(` and ${all.length - 1} more`)];
 }
 
 /** @param {Cluster} cluster */
@@ -29,7 +37,7 @@ export function namespaceTable({ heads, replicas, nameOf }) {
 		cells: [
 			[link(['namespaces', head.namespace], head.namespace), head.lineage && muted(` branch of ${head.lineage.source}`)],
 			badge(readiness(replicas.get(head.namespace) ?? [])),
-			[hosts(head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
+			[hosts(nameOf, head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
 			head.revision ? link(['deploys', head.namespace], head.revision) : muted('none'),
 			head.revision ? [time(head.at), ` by ${nameOf(head.operator)}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
 		],
@@ -39,15 +47,15 @@ export function namespaceTable({ heads, replicas, nameOf }) {
 /** @param {Cluster} cluster @param {Head} head @param {Replica[]} replicas */
 function structure(cluster, head, replicas) {
 	const { namespace, routes = [], services = [], volumes = [] } = head;
-	const paused = isPaused(namespace);
+	const paused = isPaused(namespace), ports = publishedPorts(cluster.nameOf, namespace);
 	/** @param {string} service */
 	const stateOf = service => readiness(replicas.filter(replica => replica.service === service));
 
 	if (!services.length && !volumes.length) return empty('This namespace has no services yet.');
 	return loaded(cluster, topic('layout', namespace), layout => diagram('Routes, services and volumes', [
 		{
-			title: 'Routes',
-			boxes: routes.map(({ key, service, options }) => {
+			title: ports.length ? 'Routes and published ports' : 'Routes',
+			boxes: [...routes.map(({ key, service, options }) => {
 				const tcp = key.startsWith('tcp/'), protocol = options?.tls ? 'https' : 'http';
 				const held = paused && !tcp;
 				const fails = cluster.status?.problems.some(({ kind, object }) => SITE_KINDS.includes(kind ?? '') && object === `${namespace}/${key}`);
@@ -55,7 +63,9 @@ function structure(cluster, head, replicas) {
 
 				return { key: `route ${key}`, title: key, detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}${fails ? ': failing' : ''}`,
 					tone: held ? 'warn' : tone, to: [`service ${service}`] };
-			}),
+			}), ...ports.map(({ label, service, where }) => ({
+				key: `port ${service} ${label}`, title: label, detail: `to ${service} ${where}`, tone: stateOf(service).tone, to: [`service ${service}`],
+			}))],
 		}, {
 			title: 'Services',
 			boxes: services.map(({ name }) => ({
@@ -157,11 +167,11 @@ export function namespaceView(cluster, { path: [namespace] }) {
 	const head = cluster.heads.find(other => other.namespace === namespace);
 	const replicas = cluster.replicas.get(namespace) ?? [];
 
-	if (!namespace) return { title: 'Namespaces', content: [heading('Namespaces', counted(cluster.heads.length, 'namespace')), namespaceTable(cluster)] };
+	if (!namespace) return { title: 'Namespaces', topics: ['ports'], content: [heading('Namespaces', counted(cluster.heads.length, 'namespace')), namespaceTable(cluster)] };
 	if (!head) return unknownNamespace(namespace);
 	return {
 		title: namespace,
-		topics: [head.revision ? `layout/${namespace}` : '', head.routes ? `traffic/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
+		topics: ['ports', head.revision ? `layout/${namespace}` : '', head.routes ? `traffic/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
 		content: [
 			heading(namespace, head.revision ? [
 				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,

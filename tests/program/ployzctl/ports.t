@@ -1,0 +1,13 @@
+#!/bin/sh
+# test: gate, 4 s
+# The published ports in lists of routes, in plans and in planned recoveries.
+# The store is real, and the daemons are fakes.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/bus.sh
+
+# shellcheck disable=SC2119 # the default streams
+{ bus_start && streams_make; } || bail 'cannot start the bus'
+printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
+PATH=$PATH:$PWD/tests/lib PLOYZ_CONTEXT=./context SUDO_USER=ada \
+	tests/lib/transcript.pl tests/program/transcripts/ports.txt "$work" "$bus_port"
