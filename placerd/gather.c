@@ -124,8 +124,8 @@ static void inquiry_done(void *userdata)
 		answer(g);
 }
 
-/* The copies are listed only if a next step may have to offer one, or a drain may continue from a
- * partial one. */
+/* The copies are listed only if a next step may have to offer one, a drain may continue from a
+ * partial one, or a restore needs the age of one. */
 static void part_done(void *userdata)
 {
 	struct gathering *g = userdata;
@@ -134,8 +134,9 @@ static void part_done(void *userdata)
 	if (--g->waiting > 0)
 		return;
 	g->inquiry.done = inquiry_done;
-	if (lacks_volume(g) || (g->request->relocation && g->request->relocation->volumes &&
-				g->request->manifest->n_volumes))
+	if (lacks_volume(g) || g->request->n_fills ||
+	    (g->request->relocation && g->request->relocation->volumes &&
+	     g->request->manifest->n_volumes))
 		inquiry_list_copies(&g->inquiry, &list, AGENT_USEC);
 	g->silence = silence_judge(g->placerd, g->snapshot, g->request->manifest->ns,
 				   g->probed_usec + SILENCE_USEC, inquiry_done, g);

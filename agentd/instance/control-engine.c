@@ -231,6 +231,12 @@ void control_ask_start(struct control *control, engine_fn fn)
 	engine_http(control->agentd->engine, path, &options, fn, &control->request);
 }
 
+/* Whether the instance counts as finished without a start of its process. */
+static bool stays_idle(const struct control *control)
+{
+	return control->fact->job || (control->order && control->order->finished);
+}
+
 void control_start(struct control *control)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -241,7 +247,7 @@ void control_start(struct control *control)
 	announce(control);
 	if (control_is_busy(control) || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    control_bar_start(control) || (!control->fact->job && !writers_admit(control)) ||
+	    control_bar_start(control) || (!stays_idle(control) && !writers_admit(control)) ||
 	    is_blocked(control) || !announce_is_done(control->announcement) ||
 	    !filter_ensure(control->agentd->filter))
 		return;
@@ -253,7 +259,7 @@ void control_start(struct control *control)
 	}
 	if (begin_ownership(control) || inheritance_record(control))
 		return;
-	if (control->fact->job) {
+	if (stays_idle(control)) {
 		control_job_prepared(control);
 		return;
 	}

@@ -408,7 +408,7 @@ static void finish(struct control *control, int64_t exit_code)
 		return;
 	fact->exit_code = exit_code;
 	free(fact->reason);
-	fact->reason = xasprintf("its process exited with %lld, which a rollback has accepted",
+	fact->reason = xasprintf("its process exited with %lld, which its deploy has accepted",
 				 (long long)exit_code);
 }
 

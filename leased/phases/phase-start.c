@@ -113,8 +113,19 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 
+/* No candidate waits for a command that runs beside a kept instance. */
+static bool has_open_run(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_runs; i++)
+		if (r->runs[i]->state != RUN_DONE)
+			return true;
+	return false;
+}
+
 static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
 {
+	enum phase_result candidates;
+
 	*ret_moved = false;
 	for (size_t i = 0; i < r->n_runs; i++) {
 		enum run_state before = r->runs[i]->state;
@@ -125,7 +136,8 @@ static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
 			return result;
 		*ret_moved |= before != r->runs[i]->state;
 	}
-	return poll_candidates(r, ret_moved);
+	candidates = poll_candidates(r, ret_moved);
+	return candidates == PHASE_DONE && has_open_run(r) ? PHASE_WAIT : candidates;
 }
 
 static bool is_reported_ready(const struct candidate *c)
@@ -170,7 +182,7 @@ enum phase_result phase_start_poll(struct rollout *r)
 	do
 		result = poll_all(r, &moved);
 	while (result == PHASE_WAIT && moved);
-	if (result == PHASE_WAIT && r->ahead && take_reports(r))
+	if (result == PHASE_WAIT && r->ahead && !has_open_run(r) && take_reports(r))
 		return PHASE_DONE;
 	return result;
 }

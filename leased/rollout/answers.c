@@ -4,7 +4,6 @@
 
 #include "lib/model/rules/http-port.h"
 
-#define ANY_HOST "localhost"
 #define SHOW_FIRST_USEC (5 * 1000000ULL)
 #define SHOW_AGAIN_USEC (15 * 1000000ULL)
 /* Unlike 502 and 503, this status is not how a service reports that it is still starting. */
@@ -14,20 +13,6 @@
 bool answers_may_be_waived(const struct rollout *r)
 {
 	return operation_has(r->request->verb, TRAIT_NEW_CODE);
-}
-
-/* Returns the Host of a request to the port, or NULL if it gets no request. A guess is safe,
- * because the new instance must only answer if the old one does. */
-static const char *host_of(const struct service *service, int64_t port)
-{
-	const struct http_route *http = port_http_route(service, port);
-
-	if (!port_speaks_http(service, port, HTTP_GUESSED))
-		return NULL;
-	for (char **host = http ? http->hosts : NULL; host && *host; host++)
-		if (!strchr(*host, '*') && !streq(*host, ROUTE_DEFAULT_HOST))
-			return *host;
-	return ANY_HOST;
 }
 
 bool answers_is_site(const struct service *service)
@@ -42,13 +27,15 @@ bool answers_is_site(const struct service *service)
 	return false;
 }
 
+/* A guess that the port has a page is safe, because the new instance must only answer if the old
+ * one does. */
 static void add(struct port_checks *checks, const struct service *service, int64_t port)
 {
 	for (size_t i = 0; i < checks->count; i++)
 		if (checks->items[i].port == port)
 			return;
 	*array_add(checks->items, checks->count) =
-		(struct port_check){ .port = port, .host = xstrdup(host_of(service, port)) };
+		(struct port_check){ .port = port, .host = xstrdup(port_page_host(service, port)) };
 }
 
 static void add_ports(struct port_checks *checks, const struct service *service)

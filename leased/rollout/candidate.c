@@ -98,6 +98,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.hostname = hostname,
 		.expected = c->expected,
 		.may_fail = run_may_fail(r, c),
+		.finished = c->slot->finished,
 	};
 
 	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))
@@ -212,10 +213,11 @@ void candidate_take_finish(struct rollout *r, struct candidate *c, const struct 
 	if (!c->finished || instance->job || instance->exit_code <= 0 || c->failed)
 		return;
 	c->failed = true;
-	rollout_note(r,
-		     "warning: service %s exited with %lld; continuing, because it has succeeded "
-		     "on this data before; see `ployzctl logs %s/%s`",
-		     c->service->name, (long long)instance->exit_code, r->ns, c->service->name);
+	rollout_note(
+		r, "warning: service %s exited with %lld; continuing%s; see `ployzctl logs %s/%s`",
+		c->service->name, (long long)instance->exit_code,
+		reruns_has(r, c->service) ? "" : ", because it has succeeded on this data before",
+		r->ns, c->service->name);
 }
 
 static enum phase_result wait_for_engine(struct rollout *r, struct candidate *c, int64_t silent_ms)

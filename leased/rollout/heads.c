@@ -153,9 +153,11 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		    !streq(c->service->name, wanted->name))
 			continue;
 		add_slot(rollout, service, c);
-		service->may_fail |=
-			c->failed || (c->action == SLOT_KEEP && before && before->may_fail);
+		service->may_fail |= (c->failed && !reruns_has(rollout, wanted)) ||
+				     ((c->action == SLOT_KEEP || c->slot->finished) && before &&
+				      before->may_fail);
 	}
+	reruns_record(rollout, wanted, before, service);
 	if (!service->digest)
 		service->digest = xstrdup(head_idle_digest(rollout, wanted->name));
 	describe_image(rollout, service, before);

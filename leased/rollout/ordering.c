@@ -57,7 +57,8 @@ static void find_waiters(const struct rollout *r, struct run *run)
 		const struct candidate *c = r->candidates[i];
 
 		if (c->service && candidate_is_new(c) && has_same_image(c, run->where) &&
-		    !map_get(&needed, c->service->name))
+		    !map_get(&needed, c->service->name) &&
+		    (c->service == run->where->service || !reruns_need(r, c)))
 			map_put(&run->waiters, c->service->name, run);
 	}
 }
@@ -148,6 +149,8 @@ static bool has_run(const struct rollout *r, const struct candidate *c, uint64_t
 
 bool ordering_may_start(const struct rollout *r, const struct candidate *c)
 {
+	if (reruns_wait(r, c))
+		return false;
 	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
 		const struct candidate *other = r->candidates[i];
 

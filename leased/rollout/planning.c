@@ -120,6 +120,8 @@ static bool has_run_before(const struct rollout *r, const struct service *servic
 {
 	const struct head_service *before = r->base ? head_service(r->base, service->name) : NULL;
 
+	if (r->request->relocation && r->request->relocation->pre_deploy)
+		return !relocation_restarts(r->request->relocation, service->name);
 	switch (operation_of(r->request->verb)->pre_deploy) {
 	case PRE_DEPLOY_IF_FIRST:
 		return before && before->n_slots;
@@ -135,12 +137,22 @@ static bool has_run_before(const struct rollout *r, const struct service *servic
 	return false;
 }
 
+/* A failover also runs the command beside a kept instance. */
+static bool needs_run(const struct rollout *r, const struct candidate *c)
+{
+	if (reruns_has(r, c->service))
+		return c->action != SLOT_KEEP ||
+		       (!c->slot->stays &&
+			!pairs_get(&r->request->failover->skipped, c->service->name));
+	return c->action != SLOT_KEEP && !has_run_before(r, c->service);
+}
+
 static void add_run(struct rollout *r, const struct candidate *c)
 {
 	struct run *run;
 
-	if (!c->service || !c->service->pre_deploy || c->action == SLOT_KEEP ||
-	    run_of(r, c->service->name) || has_run_before(r, c->service))
+	if (!c->service || !c->service->pre_deploy || run_of(r, c->service->name) ||
+	    !needs_run(r, c))
 		return;
 	run = xcalloc(1, sizeof(*run));
 	run->where = c;

@@ -9,6 +9,7 @@
 
 #include "leased/rollout/ahead.h"
 #include "leased/rollout/failover.h"
+#include "leased/rollout/reruns.h"
 #include "leased/rollout/move.h"
 #include "leased/rollout/state.h"
 

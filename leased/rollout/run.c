@@ -71,6 +71,8 @@ static void ask(struct rollout *r, struct run *run)
 
 static bool is_needed(const struct rollout *r, const struct service *service)
 {
+	if (reruns_has(r, service))
+		return true;
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (r->candidates[i]->service == service && r->candidates[i]->action != SLOT_KEEP)
 			return true;
@@ -116,6 +118,8 @@ bool run_may_fail(const struct rollout *r, const struct candidate *c)
 	const struct head *head = r->origin ?: r->base;
 	const struct head_service *before = head ? head_service(head, c->service->name) : NULL;
 
+	if (c->service->once && reruns_has(r, c->service))
+		return true;
 	if (rollout_redeploys(r) || r->origin || r->request->failover)
 		return before && before->may_fail && !plan_fresh_volume(r->plan);
 	return (c->service->once || (c->service->may_finish && c->old_finished)) &&
@@ -138,6 +142,13 @@ static enum phase_result take(struct rollout *r, struct run *run)
 			     "warning: pre_deploy of service %s exited with %lld; the rollback "
 			     "continues, because the command has succeeded on this data before",
 			     service, (long long)ran->exit_code);
+		run->state = RUN_DONE;
+		return PHASE_DONE;
+	}
+	if (ran->state == RAN_FAILED && reruns_has(r, run->where->service)) {
+		rollout_note(r,
+			     "warning: pre_deploy of service %s failed: %s; the failover continues",
+			     service, ran->reason ?: "no reason given");
 		run->state = RUN_DONE;
 		return PHASE_DONE;
 	}

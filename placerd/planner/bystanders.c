@@ -1,5 +1,6 @@
 /* Bystanders (pure): keeps a failover or a deploy with fills from restarting the services that it
  * does not change, and from failing because of them. */
+#include "placerd/planner/reruns.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/namespace/assumption.h"
@@ -17,16 +18,14 @@ static bool has_its_volumes(const struct placing *placing)
 
 static bool is_bystander(const struct placing *placing)
 {
-	const struct service *service = placing->service, *before = placing->before;
-	_cleanup_free_ char *is = NULL, *was = NULL, *renewal = NULL;
+	_cleanup_free_ char *renewal = NULL;
 
-	if (!before || service->replicas != before->replicas || !filter_same_placement(placing) ||
-	    !streq(placing->digest, placing->head->digest) || !has_its_volumes(placing))
+	if (!diff_is_committed(placing) ||
+	    placing->service->replicas != placing->before->replicas ||
+	    !filter_same_placement(placing) || !has_its_volumes(placing))
 		return false;
-	is = service_hash(service, NULL);
-	was = service_hash(before, NULL);
 	renewal = renewal_reason(placing);
-	return streq(is, was) && !renewal;
+	return !renewal;
 }
 
 /* Returns the volume (borrowed) of a slot that is down on that volume's machine, or NULL. The
@@ -98,7 +97,7 @@ static char *failover_risk(const struct placing *placing, const struct slot *slo
 		return xstrdup(skipped);
 	if (lost)
 		return steal(lost);
-	return needed || strv_count(placing->service->depends_on)
+	return needed || strv_count(placing->service->depends_on) || reruns_replace(placing)
 		       ? NULL
 		       : slot_down(placing->planning, slot);
 }
@@ -123,7 +122,7 @@ static void keep_slots(struct placing *placing, bool needed, const char *stalled
 			risk = risk_of(placing, slot, stalled);
 		if (risk) {
 			leave_down(placing, slot, risk, hint);
-		} else if (!down) {
+		} else if (!down && !reruns_replace(placing)) {
 			stuck_keep(placing, slot, NULL, NULL);
 			host_claim(host_find(planning, slot->machine), planning->plan->ns,
 				   placing->service);

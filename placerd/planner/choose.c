@@ -141,7 +141,7 @@ static const char *compare(const struct score *a, const struct score *b, int *re
 		const char *what;
 	} rows[] = {
 		{ a->apart, b->apart, "the users of a host path run together" },
-		{ a->alone, b->alone, "the users of loopback ports and host paths run together" },
+		{ a->alone, b->alone, "services that are bound to their machine run together" },
 		{ a->on_machine > 0, b->on_machine > 0, "spread over machines" },
 		{ (size_t)a->role, (size_t)b->role,
 		  a->volumes != b->volumes ? has_volumes : "its region's role suits the service" },

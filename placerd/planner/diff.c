@@ -151,3 +151,14 @@ void diff_derived(struct planning *planning)
 		.to = xstrdup(moves_out ? beside : inside),
 	};
 }
+
+bool diff_is_committed(const struct placing *placing)
+{
+	_cleanup_free_ char *is = NULL, *was = NULL;
+
+	if (!placing->before || !streq(placing->digest, placing->head->digest))
+		return false;
+	is = service_hash(placing->service, NULL);
+	was = service_hash(placing->before, NULL);
+	return streq(is, was);
+}

@@ -5,6 +5,7 @@
 #include "lib/base/address.h"
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/bound.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 
@@ -145,15 +146,15 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 	return xasprintf("its architecture is %s, not %s", arch ? arch : "unknown", wanted);
 }
 
-/* The host paths and the published ports of a Compose project are those of its machine. */
+/* The volumes of a Compose project, and whatever binds its services, are on its machine. */
 static bool leaves_project(const struct placing *placing, const struct host *host)
 {
 	const struct takeover *takeover = placing->planning->input->takeover;
 	const struct service *service = placing->service;
-	bool stays = service->n_publish || service->host_network;
+	bool stays = service_is_bound(service);
 
 	for (size_t i = 0; i < service->n_mounts; i++)
-		stays |= !service->mounts[i].tmpfs;
+		stays |= service->mounts[i].volume != NULL;
 	return takeover && stays && service->replicas != REPLICAS_GLOBAL &&
 	       !streq(takeover->machine, host->view->member->id);
 }
@@ -256,6 +257,21 @@ static char *gateway_port(const struct planning *planning, const struct host *ho
 	return NULL;
 }
 
+/* Whether the deploy removes the service that has the port. hazards_plan() stops it first. */
+static bool is_removed(const struct planning *planning, const char *owner)
+{
+	const struct plan_input *input = planning->input;
+
+	for (size_t i = 0; input->before && i < input->before->n_services; i++) {
+		const char *name = input->before->services[i].name;
+		_cleanup_free_ char *key = xasprintf("%s/%s", input->manifest->ns, name);
+
+		if (streq(key, owner))
+			return !manifest_service(input->manifest, name);
+	}
+	return false;
+}
+
 static char *port_owner(const struct placing *placing, const struct host *host,
 			const struct publish *publish, const struct host_port *wanted)
 {
@@ -273,7 +289,8 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 		/* Ports of the service's own instances are free when the replacement starts,
 		 * because a published port forces stop-first. The ports of instances that are kept
 		 * are in `claims`, which was checked above. */
-		if (host_ports_overlap(taken, wanted) && !streq(taken->owner, self) && taken->owner)
+		if (host_ports_overlap(taken, wanted) && !streq(taken->owner, self) &&
+		    taken->owner && !is_removed(planning, taken->owner))
 			return xstrdup(taken->owner);
 	}
 	if (wanted->protocol == PROTOCOL_TCP) {

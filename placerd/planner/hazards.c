@@ -55,8 +55,22 @@ static bool runs_again(const struct placing *placing)
 	return placing->service->once || has_finished(placing->planning, placing->head);
 }
 
+/* Ployz does not know the ports of a service with the host's network. */
+static bool services_share_port(const struct service *a, const struct service *b)
+{
+	for (size_t i = 0; i < a->n_publish; i++)
+		for (size_t j = 0; j < b->n_publish; j++) {
+			const struct host_port x = host_port_of(a, &a->publish[i]),
+					       y = host_port_of(b, &b->publish[j]);
+
+			if (host_ports_overlap(&x, &y))
+				return true;
+		}
+	return a->host_network && b->host_network;
+}
+
 /* A removed instance otherwise runs until after the commit, for example beside its renamed self. */
-static void stop_removed_writers(const struct placing *placing, const char *machine)
+static void stop_removed(const struct placing *placing, const char *machine)
 {
 	const struct manifest *before = placing->planning->input->before;
 	const struct plan *plan = placing->planning->plan;
@@ -67,12 +81,16 @@ static void stop_removed_writers(const struct placing *placing, const char *mach
 			row->action == SLOT_REMOVE ? manifest_service(before, row->service) : NULL;
 
 		if (!old || old == placing->before || row->why_update ||
-		    !streq(row->machine, machine) ||
-		    !services_write_together(old, placing->service))
+		    !streq(row->machine, machine))
 			continue;
-		row->update = UPDATE_STOP_FIRST;
-		row->why_update =
-			xasprintf("service %s writes to the same data", placing->service->name);
+		if (services_write_together(old, placing->service))
+			row->why_update = xasprintf("service %s writes to the same data",
+						    placing->service->name);
+		else if (services_share_port(old, placing->service))
+			row->why_update =
+				xasprintf("service %s gets its port", placing->service->name);
+		if (row->why_update)
+			row->update = UPDATE_STOP_FIRST;
 	}
 }
 
@@ -123,9 +141,10 @@ static void warn_pre_deploy(const struct placing *placing, const struct plan_slo
 			    const char *volume)
 {
 	struct planning *planning = placing->planning;
+	const struct relocation *relocation = planning->input->relocation;
 	const struct instance *old = hazards_old_instance(planning, row);
 
-	if (!placing->service->pre_deploy || planning->input->relocation || !old ||
+	if (!placing->service->pre_deploy || (relocation && !relocation->pre_deploy) || !old ||
 	    (old->finished && !old->job) || old->state > INSTANCE_DRAINING ||
 	    gets_new_copy(planning->plan, volume))
 		return;
@@ -229,14 +248,14 @@ void hazards_plan(const struct placing *placing)
 		if ((row->action != SLOT_START && row->action != SLOT_REPLACE) ||
 		    !streq(row->service, placing->service->name))
 			continue;
-		starts = true;
+		starts |= !row->finished;
 		warning = service_unmounted_warning(placing->service, hazards_image(placing, row));
 		if (warning) {
 			plan_add_warning_once(plan, warning);
 			warn_old_agentd(placing, row);
 		}
 		if (placing->update == UPDATE_STOP_FIRST)
-			stop_removed_writers(placing, row->machine);
+			stop_removed(placing, row->machine);
 		order_writers(placing, row);
 		if (could_overlap(placing, row))
 			advise_overlap(placing, row);
@@ -246,7 +265,8 @@ void hazards_plan(const struct placing *placing)
 			service_warn_image_data(
 				placing->service, &plan->slots[i],
 				hazards_old_instance(placing->planning, &plan->slots[i]), plan);
-	if (starts && runs_again(placing))
+	if (starts && runs_again(placing) &&
+	    !strv_contains(plan->migrations, placing->service->name))
 		plan_warn(placing->planning, WARNING_SERVICE_RUNS_AGAIN,
 			  OBJECT_OF(placing->service->name),
 			  next_step_new("if it must not, first deploy it with 0 replicas"),

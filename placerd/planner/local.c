@@ -1,25 +1,33 @@
-/* Local (pure): keeps together the services that use their machine itself, through a port on its
- * loopback address or through a host path. They were usually written for one host. */
+/* Local (pure): keeps together the services that are bound to their machine. They were usually
+ * written for one host, and may reach each other through its loopback address or its files. */
 #include "placerd/planner/planner.h"
+
+#include "lib/model/rules/bound.h"
 
 #define NEXT_PLACEMENT "`placement: {machines: [%s]}` (in a Compose file, under `x-ployz`)"
 
 static bool is_local(const struct placing *placing)
 {
-	const struct service *service = placing->service;
+	return placing->service->replicas == 1 && service_is_bound(placing->service) &&
+	       !privileges_unlimited(placing->planning->plan->ns);
+}
 
-	if (service->replicas != 1 || privileges_unlimited(placing->planning->plan->ns))
-		return false;
+static bool has_loopback_port(const struct service *service)
+{
 	for (size_t i = 0; i < service->n_publish; i++) {
 		const char *address = service->publish[i].address;
 
 		if (address && (str_starts(address, "127.") || streq(address, "::1")))
 			return true;
 	}
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].bind)
-			return true;
 	return false;
+}
+
+/* Whether one of the two may reach the other on the loopback address. */
+static bool may_connect(const struct service *a, const struct service *b)
+{
+	return (a->host_network && (b->host_network || has_loopback_port(b))) ||
+	       (b->host_network && has_loopback_port(a));
 }
 
 /* Returns the row of a local service's only slot, or NULL. */
@@ -36,19 +44,41 @@ static const struct plan_slot *row_of(const struct placing *placing)
 	return NULL;
 }
 
+/* Returns the machine (borrowed) of a local service's row or, while it has no row, the only machine
+ * that it can get. Otherwise returns NULL. */
+static const char *machine_of(const struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+	const struct plan_slot *row = row_of(placing);
+	const char *machine = NULL;
+
+	if (row || !is_local(placing))
+		return row ? row->machine : NULL;
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		if (filter_host(placing, &planning->hosts[i], false, NULL) != FILTER_COUNT)
+			continue;
+		if (machine)
+			return NULL;
+		machine = planning->hosts[i].view->member->id;
+	}
+	return machine;
+}
+
 const char *local_partner(const struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
+	const char *first = NULL;
 
-	if (!is_local(placing))
-		return NULL;
-	for (size_t i = 0; i < planning->n_placings; i++) {
-		const struct plan_slot *row = row_of(&planning->placings[i]);
+	for (size_t i = 0; is_local(placing) && i < planning->n_placings; i++) {
+		const struct placing *other = &planning->placings[i];
+		const char *machine = other == placing ? NULL : machine_of(other);
 
-		if (row)
-			return row->machine;
+		if (machine && may_connect(placing->service, other->service))
+			return machine;
+		if (!first)
+			first = machine;
 	}
-	return NULL;
+	return first;
 }
 
 /* paths_warn() covers a path that a service writes to. */
@@ -60,7 +90,7 @@ void local_warn_choice(const struct placing *placing, const struct host *host)
 		plan_warn(placing->planning, WARNING_MACHINE_ARBITRARY,
 			  OBJECT_OF(placing->service->name, id),
 			  next_step_new("choose with " NEXT_PLACEMENT, id),
-			  "service %s uses the loopback address or the files of machine %s, one of "
+			  "service %s uses the ports, devices or files of machine %s, one of "
 			  "several eligible machines",
 			  placing->service->name, id);
 }
@@ -94,7 +124,7 @@ void local_warn_apart(struct planning *planning)
 		plan_warn(planning, WARNING_SERVICES_APART, OBJECT_OF(home->service, row->service),
 			  next_step_new("if they belong on one machine, give both " NEXT_PLACEMENT,
 					home->machine),
-			  "services %s and %s both use the loopback address or the files of their "
+			  "services %s and %s both use the ports, devices or files of their "
 			  "machine, but run on %s and %s",
 			  home->service, row->service, home->machine, row->machine);
 		return;

@@ -25,9 +25,17 @@ void paths_find(struct planning *planning)
 	}
 }
 
+/* Whether the operator of a failover has accepted that the service's host paths stay behind. */
+static bool leaves_paths(const struct placing *placing)
+{
+	const struct failover_terms *failover = placing->planning->input->failover;
+
+	return failover && failover->leave_paths && renewal_fails_over(placing);
+}
+
 bool paths_bind(const struct placing *placing, const struct slot *slot)
 {
-	return placing->path && stuck_placement_holds(placing, slot);
+	return placing->path && !leaves_paths(placing) && stuck_placement_holds(placing, slot);
 }
 
 /* Whether the service will have slots, but none on this machine. */
@@ -136,15 +144,19 @@ static bool was_mounted(const struct placing *placing, const char *path, const c
 	return false;
 }
 
-/* A rollback and a branch expect the data of an earlier deploy. */
+/* A rollback, a recovery and a branch expect the data of an earlier deploy. */
+static bool expects_data(const struct plan_input *input)
+{
+	return (input->digests && input->digests->count) || input->n_fills || input->failover ||
+	       (input->head && input->head->open && input->head->open->sources);
+}
+
 void paths_plan_new(const struct placing *placing)
 {
 	const struct plan_input *input = placing->planning->input;
 	const struct plan *plan = placing->planning->plan;
 
-	if (!placing->service->create_paths || (input->digests && input->digests->count) ||
-	    input->n_fills || input->failover ||
-	    (input->head && input->head->open && input->head->open->sources))
+	if (!placing->service->create_paths || (expects_data(input) && !leaves_paths(placing)))
 		return;
 	for (size_t i = 0; i < plan->n_slots; i++) {
 		struct plan_slot *row = &plan->slots[i];
@@ -153,7 +165,7 @@ void paths_plan_new(const struct placing *placing)
 		    !streq(row->service, placing->service->name))
 			continue;
 		for (char **path = placing->service->create_paths; *path; path++)
-			if (!was_mounted(placing, *path, row->machine))
+			if (leaves_paths(placing) || !was_mounted(placing, *path, row->machine))
 				strv_push(&row->new_paths, xstrdup(*path));
 	}
 }

@@ -1,6 +1,7 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
 #include "placerd/planner/branch-values.h"
+#include "placerd/planner/reruns.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/manifest/derived.h"
@@ -223,6 +224,7 @@ static void plan_deploy(struct planning *planning)
 {
 	volumes_check(planning);
 	renewal_plan(planning);
+	reruns_find(planning);
 	routes_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		slots_select(&planning->placings[i]);
@@ -308,6 +310,7 @@ static void plan_slots(struct planning *planning)
 	followers_reconnect(planning);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		obstacle_warn(&planning->placings[i]);
+		reruns_plan(&planning->placings[i]);
 		hazards_plan(&planning->placings[i]);
 		paths_plan_new(&planning->placings[i]);
 	}

@@ -407,6 +407,8 @@ void stuck_warn(struct planning *planning);
 void diff_plan(struct planning *planning);
 /* Returns the changed keys that concern the service's containers, or NULL. The caller frees it. */
 char *diff_container(const struct placing *placing, bool other_image);
+/* Whether the service has the committed image, and the committed keys of its containers. */
+bool diff_is_committed(const struct placing *placing);
 const char *diff_why_kept(const struct placing *placing);
 /* Fills the plan's `near`. Call it last: the change that it adds must cause no other. */
 void diff_traffic(struct planning *planning);

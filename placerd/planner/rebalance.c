@@ -1,9 +1,12 @@
-/* Rebalance (pure): spreads the slots without a volume again, with few moves.
+/* Rebalance (pure): spreads the slots again that have no volume and are not bound to their
+ * machine, with few moves.
  *
  * It first changes only the number of slots of each service on each machine, one step at a time,
  * while a step improves the spread. Then it moves the difference, so no slot moves in vain. */
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
+
+#include "lib/model/rules/bound.h"
 
 /* The slots of one service on one machine. */
 struct share {
@@ -35,10 +38,10 @@ struct step {
 	int gains[GAIN_COUNT];
 };
 
-static bool has_data(const struct service *service)
+static bool has_volume(const struct service *service)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].volume || service->mounts[i].bind)
+		if (service->mounts[i].volume)
 			return true;
 	return false;
 }
@@ -132,8 +135,9 @@ static void step_take(struct balance *balance, const struct step *step)
 	*to = (struct share){ to->slots + 1, to->movable + 1, to->change + 1, to->unfit, to->near };
 }
 
-/* Takes the best step that improves the first `n_gains` gains. Returns false if there is none. */
-static bool improve(struct balance *balance, size_t n_gains)
+/* Returns the best step that improves the first `n_gains` gains. If there is none, the result is
+ * all zero. */
+static struct step best_step(const struct balance *balance, size_t n_gains)
 {
 	static const struct step none;
 	const struct planning *planning = balance->placing->planning;
@@ -157,6 +161,14 @@ static bool improve(struct balance *balance, size_t n_gains)
 				balance->shares[to].change >= 0, NULL) == FILTER_COUNT)
 			best = next;
 	}
+	return best;
+}
+
+/* Takes that step. Returns false if there is none. */
+static bool improve(struct balance *balance, size_t n_gains)
+{
+	const struct step best = best_step(balance, n_gains);
+
 	if (best.from == best.to)
 		return false;
 	step_take(balance, &best);
@@ -209,6 +221,31 @@ static void complete_global(struct placing *placing)
 		slots_place_global(placing);
 }
 
+/* Names the command that moves a bound service, if a machine with less work could take it. */
+static void warn_bound(struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+	_cleanup_free_ struct share *shares = shares_make(placing);
+	const struct step step = best_step(&(struct balance){ placing, shares }, GAIN_COUNT);
+	_cleanup_free_ char *bond = service_bond(placing->service);
+
+	for (size_t i = 0; step.from != step.to && i < placing->head->n_slots; i++) {
+		const struct slot *slot = &placing->head->slots[i];
+
+		if (host_find(planning, slot->machine) != &planning->hosts[step.from])
+			continue;
+		plan_warn(placing->planning, WARNING_SLOT_STAYS,
+			  OBJECT_OF(placing->service->name, NUMBER_TEXT(slot->slot)),
+			  next_step_new("to move it, run `ployzctl migrate %s/%s/%lld --to %s`",
+					planning->plan->ns, placing->service->name,
+					(long long)slot->slot,
+					planning->hosts[step.to].view->member->id),
+			  "slot %lld of service %s stays on machine %s, because it uses %s",
+			  (long long)slot->slot, placing->service->name, slot->machine, bond);
+		return;
+	}
+}
+
 void rebalance_plan(struct planning *planning)
 {
 	_cleanup_free_ struct balance *balances = NULL;
@@ -219,7 +256,11 @@ void rebalance_plan(struct planning *planning)
 
 		if (placing->service->replicas == REPLICAS_GLOBAL)
 			complete_global(placing);
-		else if (!has_data(placing->service) && !planning->input->relocation->heal)
+		else if (has_volume(placing->service) || planning->input->relocation->heal)
+			continue;
+		else if (service_stays_bound(placing->service) || placing->path)
+			warn_bound(placing);
+		else
 			*array_add(balances, count) =
 				(struct balance){ placing, shares_make(placing) };
 	}

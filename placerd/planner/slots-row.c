@@ -1,6 +1,7 @@
 /* Adds the row of one slot to the plan: kept, replaced on its machine, or started (pure decision).
  */
 #include "placerd/planner/choose.h"
+#include "placerd/planner/reruns.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/rules/mounts.h"
@@ -111,6 +112,8 @@ struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slo
 		return NULL;
 	if (!why)
 		why = renewal_reason(placing);
+	if (!why && reruns_replace(placing))
+		why = xstrdup("the data lacks its last run");
 	if (!why &&
 	    relocation_restarts(placing->planning->input->relocation, placing->service->name))
 		why = xstrdup("restart");

@@ -6,6 +6,30 @@
 #include "lib/model/rules/move-check.h"
 #include "lib/model/rules/restore-data.h"
 
+/* A machine that still answers lists its finished instances, and the client knows the others. */
+static void add_finished(struct planned_failover *failover, const struct head_service *service)
+{
+	const struct recovery_input *input = failover->scenario->input;
+
+	for (size_t i = 0; i < service->n_slots; i++) {
+		const struct slot *slot = &service->slots[i];
+		bool finished = strv_contains(input->request->finished, slot->instance);
+
+		if (!strv_contains(failover->terms.machines, slot->machine))
+			continue;
+		for (size_t j = 0; j < input->cluster.n_machines; j++) {
+			const struct host host = { .view = &input->cluster.machines[j] };
+			const struct instance *seen = streq(host.view->member->id, slot->machine)
+							      ? host_instance(&host, slot->instance)
+							      : NULL;
+
+			finished |= seen && seen->finished;
+		}
+		if (finished)
+			strv_push(&failover->terms.finished, xstrdup(slot->instance));
+	}
+}
+
 void failover_begin(struct planned_failover *ret, struct scenario *scenario,
 		    struct namespace_view *view)
 {
@@ -15,12 +39,14 @@ void failover_begin(struct planned_failover *ret, struct scenario *scenario,
 					  .view = view,
 					  .machines = scenario_copies(scenario),
 					  .terms.machines = strv_copy(scenario->lost) };
+	ret->terms.leave_paths = scenario->input->request->leave_paths;
 	for (size_t i = 0; i < head->n_services; i++) {
 		_cleanup_free_ char *key = xasprintf("%s/%s", head->ns, head->services[i].name);
 		const char *reason = pairs_get(&scenario->input->request->skipped, key);
 
 		if (reason)
 			pairs_add(&ret->terms.skipped, head->services[i].name, reason);
+		add_finished(ret, &head->services[i]);
 	}
 }
 
@@ -105,6 +131,7 @@ static struct restore_data data_of(const struct planned_failover *failover,
 	source.kind = RESTORE_DATA_BACKUP;
 	source.data.snapshot = label;
 	source.data.bytes = backup.bytes;
+	source.epoch = backup.epoch;
 	return source;
 }
 
@@ -254,6 +281,11 @@ static void add_notes(const struct restore_placement *placement, struct risk_los
 			strv_push_unique(&loss->notes,
 					 xasprintf("%s: volume %s was removed, and starts empty",
 						   plan->ns, plan->volumes[i].name));
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], WARNING_MIGRATION_REPEATED) ||
+		    warning_is(&plan->warning_details[i], WARNING_MIGRATION_MISSING) ||
+		    warning_is(&plan->warning_details[i], WARNING_SERVICE_RUNS_AGAIN))
+			strv_push(&loss->notes, xasprintf("%s: %s", plan->ns, plan->warnings[i]));
 }
 
 bool failover_commit(struct planned_failover *failover, struct risk_loss *loss)

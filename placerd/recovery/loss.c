@@ -243,7 +243,8 @@ static void recover(struct scenario *scenario, struct risk_loss *loss)
 	if (!deploys)
 		strv_free(steal(scenario->commands));
 	if (deploys || !loss->changes)
-		scenario_command(scenario, "failover %s", machines);
+		scenario_command(scenario, "failover %s%s", machines,
+				 scenario->input->request->leave_paths ? " --leave-paths" : "");
 	for (size_t i = 0; i < loss->n_services; i++)
 		judge_service(scenario, &loss->services[i]);
 }

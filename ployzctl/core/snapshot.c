@@ -283,6 +283,21 @@ const struct instance *snapshot_instance(const struct snapshot *snapshot, const 
 	return found;
 }
 
+char **snapshot_finished(const struct snapshot *snapshot, char *const *machines)
+{
+	char **ids = NULL;
+
+	for (size_t i = 0; i < snapshot->n_instances; i++) {
+		const struct instances *list = snapshot->instances[i].list;
+
+		for (size_t j = 0; strv_contains(machines, list->machine) && j < list->n_instances;
+		     j++)
+			if (list->instances[j].finished && !list->instances[j].job)
+				strv_push(&ids, xstrdup(list->instances[j].id));
+	}
+	return ids;
+}
+
 const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapshot,
 						   const char *machine)
 {

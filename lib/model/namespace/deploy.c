@@ -179,8 +179,6 @@ static const struct codec_field deploy_fields[] = {
 	      .note = "routes that a gateway cannot serve, with the reason"),
 	FIELD(struct deploy, failed_service, CODEC_STRING,
 	      .note = "in a failover, the service that could not start"),
-	FIELD(struct deploy, unmigrated, CODEC_STRV,
-	      .note = "in a failover, the services whose repeated migration has not succeeded"),
 	FIELD(struct deploy, aborted, CODEC_STRV,
 	      .note = "services that the deploy started before it failed; their output is kept"),
 	FIELD(struct deploy, next_deploy, CODEC_NAME,

@@ -109,7 +109,6 @@ struct deploy {
 	/* Services that the deploy started before it failed; their output is kept. */
 	char **aborted;
 	char *failed_service; /* in a failover: the service that could not start, or NULL */
-	char **unmigrated;    /* after a commit: the plan's `migrations` that have not succeeded */
 	char **followers, **unready_followers; /* after a commit: as in struct plan */
 	char *next_deploy;    /* the restart that leased has begun after this deploy, or NULL */
 	char **next_services; /* the services that it restarts */

@@ -63,6 +63,9 @@ static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, ran_epoch, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
 	      .note = "of the last commit that has run its pre_deploy, or a process that can "
 		      "finish"),
+	FIELD(struct head_service, unmigrated, CODEC_STRING,
+	      .note = "pre_deploy or once, if a failover has not been able to repeat that "
+		      "migration"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -364,6 +367,12 @@ const struct head_volume *head_volume(const struct head *head, const char *name,
 		if (streq(volume->name, name) && (!machine || streq(volume->machine, machine)))
 			return volume;
 	return NULL;
+}
+
+char *migration_command(const char *ns, const char *service, bool pre_deploy)
+{
+	return xasprintf("ployzctl restart %s/%s%s", ns, service,
+			 pre_deploy ? " --pre-deploy" : "");
 }
 
 const struct head_route *head_route(const struct head *head, const char *key)

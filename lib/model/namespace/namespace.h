@@ -48,6 +48,9 @@ struct head_service {
 	/* Epoch of the last commit that has run its pre_deploy command or, if it can finish, its
 	 * process. 0: it has neither, or an older version has written the head. */
 	int64_t ran_epoch;
+	/* The key, `pre_deploy` or `once`, of a migration that a failover had to repeat, and that
+	 * has not succeeded since; otherwise NULL. */
+	char *unmigrated;
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {
@@ -202,6 +205,11 @@ const struct head_volume *head_volume_at(const struct head *head, size_t index);
  * pointer, or NULL if the volume does not exist. */
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine);
+#define UNMIGRATED_PRE_DEPLOY "pre_deploy"
+#define UNMIGRATED_ONCE "once"
+/* Returns the command that repeats a service's pre_deploy command, or else its process. The caller
+ * owns it. */
+char *migration_command(const char *ns, const char *service, bool pre_deploy);
 const struct head_route *head_route(const struct head *head, const char *key);
 /* Whether a route of the head needs the gateways' HTTPS port. */
 bool head_has_tls(const struct head *head);

@@ -260,7 +260,7 @@ static bool admits_services(const struct copy_search *s, const struct member *me
 }
 
 /* Returns the command that moves the adopted volume to where its services may run, or NULL. */
-static char *migration_command(const struct copy_search *s)
+static char *migrate_command(const struct copy_search *s)
 {
 	const struct service *service = mounting_service(s);
 
@@ -291,7 +291,7 @@ static char **adoption_commands(const struct copy_search *s, struct ranked_copy 
 	if (!mounted)
 		return commands;
 	if (!admits_services(s, to)) {
-		migration = migration_command(s);
+		migration = migrate_command(s);
 		choice->needs_placement = !migration;
 		if (migration)
 			strv_push(&commands, migration);

@@ -1,6 +1,9 @@
 /* Decides which TCP ports of a service speak plain HTTP/1 (pure). */
 #include "lib/model/rules/http-port.h"
 
+#include "lib/base/str.h"
+#include "lib/model/gateway/route.h"
+
 /* Another protocol could take a request for data, so only the usual ports of web servers get one.
  */
 static bool is_web_port(int64_t port)
@@ -65,4 +68,43 @@ bool port_speaks_http(const struct service *service, int64_t number, enum http_e
 	if (!http)
 		return evidence == HTTP_GUESSED && looks_like_http(service, number);
 	return http->options.tls.mode != TLS_PASSTHROUGH && http->options.protocol == BACKEND_HTTP1;
+}
+
+const char *port_page_host(const struct service *service, int64_t number)
+{
+	const struct http_route *http = port_http_route(service, number);
+
+	if (!port_speaks_http(service, number, HTTP_GUESSED))
+		return NULL;
+	for (char **host = http ? http->hosts : NULL; host && *host; host++)
+		if (!strchr(*host, '*') && !streq(*host, ROUTE_DEFAULT_HOST))
+			return *host;
+	return "localhost";
+}
+
+static int64_t routed_page_port(const struct service *service, enum http_evidence evidence)
+{
+	for (size_t i = 0; i < service->n_routes; i++) {
+		const struct port *port = service_route_port(service, &service->routes[i]);
+
+		if (port && port_speaks_http(service, port->port, evidence))
+			return port->port;
+	}
+	return 0;
+}
+
+int64_t service_page_port(const struct service *service)
+{
+	int64_t number = routed_page_port(service, HTTP_DECLARED);
+
+	if (!number)
+		number = routed_page_port(service, HTTP_GUESSED);
+	for (size_t i = 0; !number && i < service->n_publish; i++) {
+		const struct port *port = service_port(service, service->publish[i].port);
+
+		if (port && port->protocol == PROTOCOL_TCP &&
+		    port_speaks_http(service, port->port, HTTP_GUESSED))
+			number = port->port;
+	}
+	return number;
 }

@@ -15,5 +15,11 @@ const struct port *service_route_port(const struct service *service,
 /* Returns the first HTTP route that is forwarded to this port number, or NULL. */
 const struct http_route *port_http_route(const struct service *service, int64_t number);
 bool port_speaks_http(const struct service *service, int64_t number, enum http_evidence evidence);
+/* Returns the Host (borrowed) of a request for the page on this port, or NULL if the port does not
+ * even seem to speak HTTP. */
+const char *port_page_host(const struct service *service, int64_t number);
+/* Returns the first port with a page that a route or `publish` offers to clients, or 0. A port with
+ * an HTTP route comes before a guess. */
+int64_t service_page_port(const struct service *service);
 
 #endif

@@ -10,7 +10,7 @@
 
 /* --- restart.c */
 
-extern const struct verb_options options_redeploy;
+extern const struct verb_options options_restart, options_scale;
 int verb_restart(struct ployzctl *ctl, const struct command *command);
 int verb_scale(struct ployzctl *ctl, const struct command *command);
 

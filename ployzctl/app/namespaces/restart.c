@@ -18,7 +18,20 @@ static const struct config_row rows[] = {
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-const struct verb_options options_redeploy = { rows, 0, NULL };
+const struct verb_options options_scale = { rows, 0, NULL };
+struct restart_options {
+	bool pre_deploy;
+};
+static const struct config_row restart_rows[] = {
+	{ "pre-deploy", CONFIG_BOOL, offsetof(struct restart_options, pre_deploy), NULL, NULL,
+	  "run the pre_deploy commands of the services first", 0, 0 },
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_WHY("stored with the revision; by default, the arguments"),
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_restart = { restart_rows, sizeof(struct restart_options), NULL };
 
 /* Changes the task for one service. Returns 0, or an exit code after printing an error. */
 typedef int (*change_fn)(struct redeploy *redeploy, struct service *service, const char *word,
@@ -130,9 +143,32 @@ static int restart(struct redeploy *redeploy, struct service *service, _unused_ 
 	return 0;
 }
 
+/* Only the machine that executes the deploy needs the feature, because a lost one cannot be
+ * upgraded. */
+static int restart_with_command(struct redeploy *redeploy, struct service *service,
+				const char *word, const struct target *target)
+{
+	struct ployzctl *ctl = redeploy->filling.task.ctl;
+
+	if (target->name && !service->pre_deploy)
+		return session_refuse(FAILURE_REFUSED, "omit --pre-deploy",
+				      "cannot run the pre_deploy command of %s: it has none", word);
+	if (!redeploy->relocation.pre_deploy && !features_here(ctl, "leased", FEATURE_HEALING))
+		return session_refuse(
+			FAILURE_REFUSED, "upgrade it with `ployzctl upgrade run`",
+			"cannot run a pre_deploy command in a restart: machine %s has "
+			"an older version",
+			ctl->machine);
+	redeploy->relocation.pre_deploy = true;
+	return restart(redeploy, service, word, target);
+}
+
 int verb_restart(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, command->words, TARGET_NAMESPACE | TARGET_SERVICE, restart);
+	const struct restart_options *options = command->options;
+
+	return run(ctl, command->words, TARGET_NAMESPACE | TARGET_SERVICE,
+		   options->pre_deploy ? restart_with_command : restart);
 }
 
 static int scale(_unused_ struct redeploy *redeploy, struct service *service, const char *word,

@@ -78,6 +78,19 @@ static void open_problem(const struct status *status, const struct head *head,
 		    head->open->deploy, head->ns);
 }
 
+static void migration_problem(const char *ns, const struct head_service *service,
+			      struct problem_list *problems)
+{
+	_cleanup_free_ char *command = migration_command(
+		ns, service->name, streq(service->unmigrated, UNMIGRATED_PRE_DEPLOY));
+
+	problem_add(
+		problems, PROBLEM_MIGRATION_PENDING, OBJECT_OF(ns, service->name),
+		next_step_new("run `%s`", command),
+		"the migration of service %s/%s has not succeeded since a failover to older data",
+		ns, service->name);
+}
+
 static void restart_problems(const struct head *head, struct problem_list *problems)
 {
 	for (size_t i = 0; i < head->n_services; i++) {
@@ -94,6 +107,8 @@ static void restart_problems(const struct head *head, struct problem_list *probl
 				    "service %s/%s has a pending restart: it may still use the old "
 				    "address of a service that has moved",
 				    head->ns, service->name);
+		if (service->unmigrated)
+			migration_problem(head->ns, service, problems);
 	}
 }
 

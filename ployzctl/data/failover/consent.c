@@ -2,6 +2,8 @@
  * whether everything is back (pure decision). */
 #include "ployzctl/data/failover/failover.h"
 
+#include "lib/model/rules/http-port.h"
+
 const struct risk_deploy *consent_deploy(const struct risk_loss *loss, const char *ns)
 {
 	for (size_t i = 0; i < loss->n_deploys; i++)
@@ -82,4 +84,44 @@ bool consent_leaves_out(const struct risk_loss *loss)
 		if (!loss->volumes[i].to)
 			return true;
 	return false;
+}
+
+/* `restart` refuses a service that still has a slot on a lost machine. */
+bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines)
+{
+	const size_t before = strv_count(*lines);
+
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		_cleanup_free_ char *command = NULL;
+		bool is_back = true;
+
+		if (!service->unmigrated)
+			continue;
+		for (size_t j = 0; j < service->n_slots; j++)
+			is_back &= !strv_contains(lost, service->slots[j].machine);
+		command = migration_command(head->ns, service->name,
+					    streq(service->unmigrated, UNMIGRATED_PRE_DEPLOY));
+		strv_push(lines,
+			  is_back ? xasprintf("service %s/%s: its migration has not succeeded; "
+					      "to repeat it, run `%s`",
+					      head->ns, service->name, command)
+				  : xasprintf("service %s/%s: its migration has not succeeded; "
+					      "the next failover repeats it",
+					      head->ns, service->name));
+	}
+	return strv_count(*lines) > before;
+}
+
+/* A port that only seems to speak HTTP may have another protocol, so it need not answer. */
+char *consent_page_fault(const struct service *service, int64_t port, int64_t status)
+{
+	if (port_check_has_page(&(struct port_check){ .status = status }))
+		return NULL;
+	if (status)
+		return xasprintf("it answers GET / on port %lld with status %lld", (long long)port,
+				 (long long)status);
+	if (port_speaks_http(service, port, HTTP_DECLARED))
+		return xasprintf("it does not answer GET / on port %lld", (long long)port);
+	return NULL;
 }

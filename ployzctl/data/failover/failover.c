@@ -9,13 +9,16 @@
 #define DEFAULT_WAIT_USEC (300 * 1000000ULL)
 
 struct failover_options {
-	bool no_backup;
+	bool no_backup, leave_paths;
 };
 static const struct config_row rows[] = {
 	OPTION_DRY_RUN("show what comes back and which writes are lost, and change nothing"),
 	OPTION_YES(""),
 	{ "no-backup", CONFIG_BOOL, offsetof(struct failover_options, no_backup), NULL, NULL,
 	  "use only the copies on the machines, also if an off-site backup is newer", 0, 0 },
+	{ "leave-paths", CONFIG_BOOL, offsetof(struct failover_options, leave_paths), NULL, NULL,
+	  "also move a service with a lost volume if the contents of its host paths stay behind", 0,
+	  0 },
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
@@ -39,12 +42,13 @@ static bool is_stopped(const struct ployzctl *ctl)
 
 /* Requires the feature only on the machine that plans and deploys, because a lost machine cannot be
  * upgraded. */
-static int check_version(struct ployzctl *ctl)
+static int check_version(struct ployzctl *ctl, bool leave_paths)
 {
-	if (features_here(ctl, "placerd", FEATURE_FAILOVER))
+	if (features_here(ctl, "placerd", leave_paths ? FEATURE_HEALING : FEATURE_FAILOVER))
 		return 0;
 	return session_refuse(FAILURE_REFUSED,
-			      "run the commands that `ployzctl risk MACHINE` prints",
+			      leave_paths ? "install this version there, and " NEXT_REPEAT
+					  : "run the commands that `ployzctl risk MACHINE` prints",
 			      "cannot fail over: machine %s has an older version", ctl->machine);
 }
 
@@ -205,21 +209,32 @@ static int conclude(struct failover_task *failover, int code)
 	struct ployzctl *ctl = failover->ctl;
 	const struct risk_loss *agreed = failover->agreed->losses;
 	_cleanup_(risk_freep) struct risk *after = NULL;
-	_cleanup_(strv_freep) char **missing = NULL;
+	_cleanup_(strv_freep) char **missing = NULL, **faults = NULL;
 	_cleanup_free_ char *names = machines_phrase(agreed->machines);
-	const int unknown = agreed->n_deploys ? plan(failover, &after) : 0;
+	int unknown = agreed->n_deploys ? plan(failover, &after) : 0;
+	const char *hint = NULL;
 
 	if (unknown)
 		return unknown;
+	missing = consent_missing(after ? after->losses : agreed);
+	if (missing)
+		hint = "start the machine, or correct these causes and " NEXT_REPEAT;
+	if (after)
+		unknown = pages_check(ctl, agreed, !missing, &faults);
+	if (unknown)
+		return unknown;
+	for (char **fault = faults; after && fault && *fault; fault++) {
+		strv_push(&missing, xstrdup(*fault));
+		strv_push(&after->losses->notes, xstrdup(*fault));
+		after->losses->complete = false;
+	}
 	if (ctl->options.json)
 		print_json(after ? after->losses : agreed);
-	missing = consent_missing(after ? after->losses : agreed);
 	print_next_steps(ctl, agreed);
 	if (missing) {
-		session_refuse_details(
-			FAILURE_FAILED,
-			"start the machine, or correct these causes and " NEXT_REPEAT, missing,
-			"cannot bring everything back from %s", names);
+		session_refuse_details(FAILURE_FAILED,
+				       hint ?: "correct these causes; the failover has committed",
+				       missing, "cannot bring everything back from %s", names);
 		return code ?: EXIT_FAILED;
 	}
 	if (!code)
@@ -253,10 +268,10 @@ static int execute(struct failover_task *failover)
 static int prepare(struct failover_task *failover, char *const *names)
 {
 	struct ployzctl *ctl = failover->ctl;
-	int code = session_open(ctl) ?: check_version(ctl);
+	int code = session_open(ctl) ?: check_version(ctl, failover->request.leave_paths);
 
 	if (!code)
-		code = machines_await_loss(ctl, names, &failover->request.machines);
+		code = machines_await_loss(ctl, names, &failover->request);
 	if (!code && !ctl->options.dry_run)
 		code = await_earlier(ctl);
 	failover->request.absent = strv_copy(failover->request.machines);
@@ -267,7 +282,10 @@ int verb_failover(struct ployzctl *ctl, const struct command *command)
 {
 	const struct failover_options *options = command->options;
 	_cleanup_(failover_clear) struct failover_task failover = {
-		.ctl = ctl, .request = { .failover = true, .deploys = true }
+		.ctl = ctl,
+		.request = { .failover = true,
+			     .deploys = true,
+			     .leave_paths = options->leave_paths }
 	};
 	const struct risk_loss *loss = NULL;
 	bool readable = false;

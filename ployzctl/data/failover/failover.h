@@ -1,7 +1,7 @@
 /* `ployzctl failover`: carries out the recovery that placerd plans for `risk`.
  *
- * It may use core/, gateway/, diagnosis/, quorum/, deploy/, copies/, offsite/ and lib/. The int
- * functions return 0, or an exit code after printing an error. */
+ * It may use core/, gateway/, diagnosis/, quorum/, deploy/, copies/, attach/, offsite/ and lib/.
+ * The int functions return 0, or an exit code after printing an error. */
 #ifndef PLOYZ_PLOYZCTL_FAILOVER_H
 #define PLOYZ_PLOYZCTL_FAILOVER_H
 
@@ -22,6 +22,12 @@ bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 char **consent_missing(const struct risk_loss *loss);
 /* Whether the plan lacks a service or a mounted volume. */
 bool consent_leaves_out(const struct risk_loss *loss);
+/* Adds a line for each migration that the head's failover has not completed. Returns whether there
+ * is one. */
+bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines);
+/* Returns why this answer to `GET /` shows that the site is not back, or NULL. A `status` of 0
+ * means no answer. The caller owns the result. */
+char *consent_page_fault(const struct service *service, int64_t port, int64_t status);
 
 /* --- retry.c (pure decision); `skipped` is that of struct risk_request */
 
@@ -63,9 +69,15 @@ struct liveness absence_judge(const struct witnesses *witnesses, char *const *ma
 
 /* --- machines.c */
 
-/* Sets *ret to the ids of the named machines, once no member reaches them and the store has a
- * quorum. It runs `recover` if that is necessary. */
-int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret);
+/* Sets the request's `machines` and `finished`, and waits until no member reaches these machines
+ * and the store has a quorum. It runs `recover` if that is necessary. */
+int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_request *request);
+
+/* --- pages.c */
+
+/* Adds a line for each site and migration that does not work in the namespaces that have got their
+ * deploy. If `patient`, a failing page is requested again for some time. */
+int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool patient, char ***faults);
 
 /* --- deploy.c */
 

@@ -160,7 +160,7 @@ static int await_witnesses(struct ployzctl *ctl, const struct snapshot *snapshot
 	return await_report(ctl, NULL);
 }
 
-int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret)
+int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_request *request)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
@@ -175,7 +175,8 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, char ***ret)
 
 		if (!member)
 			return machine_unknown(*names);
-		strv_push_unique(ret, xstrdup(member->id));
+		strv_push_unique(&request->machines, xstrdup(member->id));
 	}
-	return await_witnesses(ctl, snapshot, *ret);
+	request->finished = snapshot_finished(snapshot, request->machines);
+	return await_witnesses(ctl, snapshot, request->machines);
 }

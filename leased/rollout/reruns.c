@@ -1,0 +1,70 @@
+/* Orders the migrations that a failover repeats, and records their results (pure decision). */
+#include "leased/rollout/rollout.h"
+
+bool reruns_has(const struct rollout *r, const struct service *service)
+{
+	return r->request->failover && strv_contains(r->plan->migrations, service->name);
+}
+
+/* In other deploys the database already runs, so a manifest works without `depends_on`. A service
+ * with a failed-over volume counts as a database if it depends on nothing, which also rules out a
+ * cycle. */
+bool reruns_need(const struct rollout *r, const struct candidate *c)
+{
+	return r->plan->migrations && c->service && candidate_is_new(c) &&
+	       !strv_count(c->service->depends_on) && moves_concern(r, c->service);
+}
+
+bool reruns_wait(const struct rollout *r, const struct candidate *c)
+{
+	if (!reruns_has(r, c->service) || reruns_need(r, c))
+		return false;
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (r->candidates[i]->state != CANDIDATE_READY && reruns_need(r, r->candidates[i]))
+			return true;
+	return false;
+}
+
+/* Whether a new instance of the service has started its process, and none has failed. */
+static bool process_has_run(const struct rollout *r, const struct service *service)
+{
+	bool ran = false;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (c->service != service || !candidate_is_new(c) || c->slot->finished)
+			continue;
+		if (c->failed)
+			return false;
+		ran = true;
+	}
+	return ran;
+}
+
+/* A run whose slots have all turned out to be unchanged is never sent. */
+static bool command_has_run(const struct rollout *r, const struct service *service)
+{
+	const struct run *run = run_of(r, service->name);
+
+	return run && run->sent && run->result == EFFECT_DONE;
+}
+
+void reruns_record(const struct rollout *r, const struct service *service,
+		   const struct head_service *before, struct head_service *next)
+{
+	const bool due = reruns_has(r, service) || (before && before->unmigrated);
+	bool ran = false;
+
+	if (!service->pre_deploy && !service->once && !service->may_finish)
+		return;
+	if (service->pre_deploy)
+		ran = command_has_run(r, service) &&
+		      (!service->once || process_has_run(r, service));
+	else
+		ran = process_has_run(r, service);
+	next->ran_epoch = ran || !before ? r->lease.epoch : before->ran_epoch;
+	if (due && !ran && service->replicas && (service->pre_deploy || service->once))
+		next->unmigrated =
+			xstrdup(service->pre_deploy ? UNMIGRATED_PRE_DEPLOY : UNMIGRATED_ONCE);
+}

@@ -1,0 +1,259 @@
+/* Reruns (pure decision): compares the data of a failover or a restore with the last runs of
+ * the committed revision.
+ *
+ * A migration is a pre_deploy command or a service that runs once. A failover repeats those that
+ * its data lacks. A restore may be meant to undo one, so it only names them. Neither runs any other
+ * finished service again, because a seed would add its rows a second time. */
+#include "placerd/planner/reruns.h"
+
+#include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/bound.h"
+#include "lib/model/rules/restore-placement.h"
+#include "lib/model/rules/support.h"
+
+/* Whether the deploy has other data and the committed code. A rollback brings its own code, and
+ * runs its commands like any deploy. */
+static bool changes_only_data(const struct planning *planning)
+{
+	if (planning->input->failover)
+		return true;
+	for (size_t i = 0; planning->input->n_fills && i < planning->n_placings; i++)
+		if (!diff_is_committed(&planning->placings[i]))
+			return false;
+	return planning->input->n_fills;
+}
+
+static const struct instance *instance_of(const struct placing *placing, const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+
+	return host ? host_instance(host, slot->instance) : NULL;
+}
+
+/* A commit waits for the end of a service that runs once. */
+static bool has_finished(const struct placing *placing, const struct slot *slot)
+{
+	const struct failover_terms *failover = placing->planning->input->failover;
+	const struct instance *seen = instance_of(placing, slot);
+
+	if (placing->service->schedule)
+		return false;
+	return placing->service->once || (seen && seen->finished) ||
+	       (failover && strv_contains(failover->finished, slot->instance));
+}
+
+/* --- the age of the data */
+
+/* Returns the epoch of the deploy that made the fill's copy, or 0 if that is not known. */
+static int64_t data_epoch(const struct planning *planning, const struct fill *fill)
+{
+	const struct host *host = host_find(planning, fill->from);
+	const struct volume_copy *copy = NULL;
+
+	if (fill->epoch || fill->temporary)
+		return fill->epoch;
+	if (host && host->view->copies)
+		copy = volume_listed_find(host->view->copies, planning->plan->ns, fill->volume,
+					  fill->generation);
+	if (copy && copy->capture)
+		return ancestry_epoch(copy);
+	return ancestry_first_epoch(fill->generation);
+}
+
+/* An older version records no epoch. The service has then run at the latest when its oldest
+ * instance was started. */
+static int64_t run_epoch(const struct placing *placing)
+{
+	int64_t epoch = placing->planning->input->head->epoch;
+
+	if (placing->head->ran_epoch)
+		return placing->head->ran_epoch;
+	for (size_t i = 0; i < placing->head->n_slots; i++) {
+		const struct instance *seen = instance_of(placing, &placing->head->slots[i]);
+
+		if (seen)
+			epoch = MIN2(epoch, seen->epoch);
+	}
+	return epoch;
+}
+
+/* A deploy takes its snapshot before its commands run, so the same epoch counts as earlier. */
+static bool lacks_run(const struct placing *placing, const struct plan_volume *volume)
+{
+	return volume->fill && data_epoch(placing->planning, volume->fill) <= run_epoch(placing);
+}
+
+/* Whether the service, or one on which it depends, mounts the volume. */
+static bool reaches(const struct placing *placing, const char *volume)
+{
+	const struct manifest *manifest = placing->planning->input->manifest;
+	_cleanup_(strv_freep) char **names = NULL;
+
+	dependencies_add(manifest, placing->service, &names);
+	for (char **name = names; name && *name; name++)
+		if (service_mounts(manifest_service(manifest, *name), volume))
+			return true;
+	return service_mounts(placing->service, volume);
+}
+
+/* Returns a volume (borrowed) whose new data lacks the service's last run, or NULL. It prefers one
+ * that the service reaches. */
+static const char *find_older(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+	const char *found = NULL;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (lacks_run(placing, &plan->volumes[i]) &&
+		    (!found || reaches(placing, plan->volumes[i].name)))
+			found = plan->volumes[i].name;
+	return found;
+}
+
+/* Whether the manifest shows that the service works on other volumes than this one. */
+static bool uses_other_data(const struct placing *placing, const char *volume)
+{
+	const struct manifest *manifest = placing->planning->input->manifest;
+
+	if (reaches(placing, volume))
+		return false;
+	for (size_t i = 0; i < manifest->n_volumes; i++)
+		if (reaches(placing, manifest->volumes[i].name))
+			return true;
+	return false;
+}
+
+/* --- the decision */
+
+/* Such a service initialises its volume, so it runs as in a first deploy. */
+static bool mounts_empty_volume(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (service_mounts(placing->service, plan->volumes[i].name) &&
+		    (restore_placement_starts_empty(&plan->volumes[i]) ||
+		     plan_volume_is_fresh(plan, &plan->volumes[i])))
+			return true;
+	return false;
+}
+
+static bool is_concerned(const struct placing *placing)
+{
+	return placing->head && placing->head->n_slots && placing->service->replicas &&
+	       changes_only_data(placing->planning) && !mounts_empty_volume(placing);
+}
+
+/* Every deploy repeats a pre_deploy command, so that is safe on any data. A service that runs once
+ * may be an import, which must not be repeated on data that has it. */
+static bool must_repeat(const struct placing *placing)
+{
+	const char *volume = NULL;
+
+	if (!placing->service->pre_deploy && !placing->service->once)
+		return false;
+	if (placing->head->unmigrated)
+		return true;
+	volume = find_older(placing);
+	return volume && !(placing->service->once && uses_other_data(placing, volume));
+}
+
+void reruns_find(struct planning *planning)
+{
+	for (size_t i = 0; planning->input->failover && i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		if (is_concerned(placing) && must_repeat(placing))
+			strv_push(&planning->plan->migrations, xstrdup(placing->service->name));
+	}
+}
+
+static bool is_wanted(const struct placing *placing)
+{
+	const char *name = placing->service->name;
+
+	return strv_contains(placing->planning->plan->migrations, name) &&
+	       !pairs_get(&placing->planning->input->failover->skipped, name);
+}
+
+bool reruns_replace(const struct placing *placing)
+{
+	return placing->service->once && is_wanted(placing);
+}
+
+/* --- the rows and the warnings */
+
+/* Whether the service writes to something of which each machine has its own. */
+static bool prepares_machine(const struct placing *placing)
+{
+	return service_written_path(placing->service) || volume_shared(placing);
+}
+
+static bool stays_finished(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct probe *probe = host_find(placing->planning, row->machine)->view->probe;
+
+	for (size_t i = 0; i < placing->head->n_slots; i++) {
+		const struct slot *slot = &placing->head->slots[i];
+
+		if (slot->slot == row->slot && has_finished(placing, slot))
+			return support_has(probe->features, FEATURE_HEALING) &&
+			       (streq(slot->machine, row->machine) || !prepares_machine(placing));
+	}
+	return false;
+}
+
+/* Returns whether one of the service's rows lets its migration or its process run. */
+static bool mark_rows(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+	bool runs = false;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+
+		if (row->action == SLOT_REMOVE || !streq(row->service, placing->service->name))
+			continue;
+		if (row->action != SLOT_KEEP)
+			row->finished = !reruns_replace(placing) && stays_finished(placing, row);
+		if (placing->service->pre_deploy && !placing->service->once)
+			runs |= is_wanted(placing) && !row->stays;
+		else
+			runs |= row->action != SLOT_KEEP && !row->finished;
+	}
+	return runs;
+}
+
+static void warn(const struct placing *placing, const char *volume, bool runs)
+{
+	const struct service *service = placing->service;
+	_cleanup_free_ char *what = xasprintf(
+		"%sservice %s", service->pre_deploy ? "pre_deploy of " : "", service->name);
+	_cleanup_free_ char *why =
+		volume ? xasprintf("the data of volume %s is older than its last run", volume)
+		       : xstrdup("an earlier failover could not complete it");
+	_cleanup_free_ char *command =
+		migration_command(placing->planning->plan->ns, service->name, service->pre_deploy);
+
+	if (!runs)
+		plan_warn(placing->planning, WARNING_MIGRATION_MISSING, OBJECT_OF(service->name),
+			  next_step_new("to repeat it, run `%s`", command),
+			  "%s is not repeated, although %s", what, why);
+	else if (is_wanted(placing))
+		plan_warn(placing->planning, WARNING_MIGRATION_REPEATED, OBJECT_OF(service->name),
+			  NEXT_NONE, "%s runs again, because %s", what, why);
+}
+
+void reruns_plan(const struct placing *placing)
+{
+	const char *volume = NULL;
+	bool runs = false;
+
+	if (!is_concerned(placing) || placing->planning->plan->n_refusals)
+		return;
+	runs = mark_rows(placing);
+	if (placing->service->pre_deploy || has_finished(placing, placing->head->slots))
+		volume = find_older(placing);
+	if (volume || is_wanted(placing))
+		warn(placing, volume, runs);
+}
