@@ -95,6 +95,8 @@ one door "$image:v1" <"$work/publish" >"$work/door.yaml"
 run ctl deploy -f "$work/door.yaml"
 exits 0 'a service on a host port'
 is "$(curl -s --max-time 5 "http://127.0.0.1:$port/" | head -n 1)" door 'which answers'
+run ctl route ls
+like "$out" "127.0.0.1:$port/tcp \(loopback\) +door/" 'the port is listed with the routes'
 one door "$image:v2" <"$work/publish" >"$work/door.yaml"
 run ctl plan -f "$work/door.yaml"
 like "$out" 'stop-first' 'its replacement stops the old one first'

@@ -27,14 +27,16 @@ static void put_ports(struct strbuf *text, const struct published_port *ports, s
 
 /* Each port is followed by the machines that get it. */
 static const struct row plans[] = {
-	{ ROW("a new port", "m1", NULL, "", WEB(VOICE), "9987/udp to web on machine m1 [m1]\n") },
-	{ ROW("only consecutive ports of one protocol and address are a range", "m1", NULL, "",
+	{ ROW("a new port", "m1", SHOP("", ""), "", WEB(VOICE),
+	      "9987/udp to web on machine m1 [m1]\n") },
+	{ ROW("only consecutive ports of one protocol and address are a range", "m1", SHOP("", ""),
+	      "",
 	      WEB(PUBLISHES(UDP("7001") "," UDP("7002") "," UDP("7003") "," UDP("7005") "," ENTRY(
 		      "t", "7006", "0.0.0.0") "," ENTRY("t", "7007", "192.0.2.1"))),
 	      "7001-7003/udp to web on machine m1 [m1]\n7005/udp to web on machine m1 [m1]\n"
 	      "7006/tcp to web on machine m1 [m1]\n192.0.2.1:7007/tcp to web on machine m1 "
 	      "[m1]\n") },
-	{ ROW("loopback addresses", "m1", NULL, "",
+	{ ROW("loopback addresses", "m1", SHOP("", ""), "",
 	      WEB(PUBLISHES(ENTRY("t", "7001", "127.0.0.2") "," ENTRY(
 		      "t", "7002", "::1") ",{'port':'t','host_port':7003}")),
 	      "127.0.0.2:7001/tcp (loopback) to web on machine m1 [m1]\n"
@@ -71,8 +73,7 @@ static void try_plan(const struct row *row)
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
 	make_world(&world, row->world);
-	if (row->before)
-		commit(&world, row->before, row->running);
+	commit(&world, row->before, row->running);
 	plan = plan_request(&world, row->request);
 	warnings_check(plan);
 	put_ports(&text, plan->ports, plan->n_ports);
