@@ -183,12 +183,14 @@ static void progress(struct rollout *r, struct progress *p)
 }
 
 /* Those that were not ready come last and apart, because their failure must not undo the others.
- * The restart exists before any client learns its id. */
+ * The restart exists before any client learns its id. It yields if its cause does, and is then
+ * repeated after the other change. */
 static void restart_followers(struct execution *ended)
 {
-	struct deploy *record = ended->rollout->record;
+	const struct rollout *r = ended->rollout;
+	struct deploy *record = r->record;
 	_cleanup_free_ char *why = xasprintf("follows deploy %s", record->deploy);
-	struct relocation relocation = { .slot = -1 };
+	struct relocation relocation = { .slot = -1, .yields = request_yields(r->request) };
 	struct deploy_request request = { .ns = record->ns,
 					  .verb = (char *)VERB_RESTART,
 					  .operator_ = record->operator_,
@@ -201,8 +203,11 @@ static void restart_followers(struct execution *ended)
 
 	for (char **name = record->unready_followers; name && *name; name++)
 		strv_push_unique(&ended->unready_followers, xstrdup(*name));
-	record->next_services =
-		record->followers ? strv_copy(record->followers) : steal(ended->unready_followers);
+	if (r->yielded && r->failure.code == FAILURE_LEASE_HELD && r->request->relocation)
+		record->next_services = strv_copy(r->request->relocation->restart);
+	else
+		record->next_services = record->followers ? strv_copy(record->followers)
+							  : steal(ended->unready_followers);
 	if (!record->next_services)
 		return;
 	relocation.restart = record->next_services;
@@ -210,6 +215,8 @@ static void restart_followers(struct execution *ended)
 	next = execution_new(ended->leased, &request);
 	next->unready_followers = steal(ended->unready_followers);
 	next->rollout->awaits_lease = true;
+	if (r->yielded)
+		next->rollout->earliest_usec = boot_now_usec() + YIELD_PAUSE_USEC;
 }
 
 static void record(struct rollout *r, bool final)

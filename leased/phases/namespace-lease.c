@@ -15,18 +15,23 @@ static void read_head_early(struct rollout *r)
 
 enum phase_result phase_lease_start(struct rollout *r)
 {
+	if (r->now_usec < r->earliest_usec)
+		return PHASE_WAIT;
+	r->earliest_usec = 0;
 	read_head_early(r);
 	r->began_usec = r->began_usec ? r->began_usec : r->now_usec;
 	r->ops->lease_take(r);
 	return PHASE_WAIT;
 }
 
+/* A scheduled refresh interrupts nothing. A scheduled heal is more urgent, and interrupts it. */
 static bool may_wait(struct rollout *r)
 {
 	const uint64_t limit_usec = r->awaits_lease ? LEASE_WAIT_USEC : YIELD_WAIT_USEC;
 
 	if (r->cancelled || r->lease.failure.code != FAILURE_LEASE_HELD ||
-	    request_yields(r->request) || r->now_usec - r->began_usec > limit_usec)
+	    (r->request->capture && request_yields(r->request)) ||
+	    r->now_usec - r->began_usec > limit_usec)
 		return false;
 	return r->ops->ask_to_yield(r, r->ns) || r->awaits_lease || r->repeating;
 }
@@ -38,8 +43,9 @@ static enum phase_result refused(struct rollout *r)
 	if (!r->repeating && r->awaits_lease)
 		rollout_note(r, "%s; waiting", r->lease.failure.message);
 	else if (!r->repeating)
-		rollout_note(r, "interrupting the scheduled refresh of the standbys, which "
-				"continues afterwards");
+		rollout_note(
+			r,
+			"interrupting the scheduled refresh or heal, which continues afterwards");
 	r->repeating = true;
 	if (r->now_usec - r->phase_usec < REPEAT_USEC)
 		return PHASE_WAIT;
@@ -50,6 +56,8 @@ static enum phase_result refused(struct rollout *r)
 
 enum phase_result phase_lease_poll(struct rollout *r)
 {
+	if (r->earliest_usec)
+		return phase_lease_start(r);
 	if (r->read.state == RPC_ANSWERED) {
 		planning_ask_ahead(r, PHASE_PREVIEW,
 				   r->read.n_entries ? r->read.entries[0].sequence : 0);

@@ -375,6 +375,7 @@ enum phase_result phase_prepare_poll(struct rollout *r)
 		if (r->candidates[i]->prepared || !is_first_of_image(r, i))
 			continue;
 		result = failover_blame(r, r->candidates[i], poll_one(r, r->candidates[i]));
+		result = healing_judge(r, r->candidates[i], result);
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;
 		all &= result == PHASE_DONE;

@@ -99,6 +99,7 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 			continue;
 		}
 		result = failover_blame(r, c, candidate_poll(r, c));
+		result = healing_judge(r, c, result);
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;
 		if (waited && c->state == CANDIDATE_WAITING && ordering_blocks(r, c))

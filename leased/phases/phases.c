@@ -140,6 +140,13 @@ static enum phase_result check(struct rollout *r)
 		return rollout_failf(r, r->yielded ? FAILURE_LEASE_HELD : FAILURE_FAILED, NULL,
 				     "deploy %s was cancelled by %s", r->request->deploy,
 				     r->cancelled);
+	/* The deploy of the other change takes over the clean-up. */
+	if (r->yielded && r->committed && r->phase <= PHASE_CLEAN && r->phase > PHASE_COMMIT)
+		return rollout_failf(r, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
+				     "cannot remove the replaced instances: another change needs "
+				     "the namespace");
+	if (r->yielded && r->committed && r->phase == PHASE_SUPPLY)
+		return PHASE_DONE;
 	return r->renewed ? participants_renew(r) : PHASE_WAIT;
 }
 
@@ -208,9 +215,11 @@ int rollout_cancel(struct rollout *r, const char *operator_)
 
 void rollout_yield(struct rollout *r)
 {
-	if (request_yields(r->request) && !r->cancelled)
-		r->yielded =
-			rollout_cancel(r, "another change, and its schedule will continue it") == 0;
+	if (!request_yields(r->request) || r->cancelled)
+		return;
+	r->yielded = rollout_cancel(r, "another change, and its schedule will continue it") == 0 ||
+		     r->request->relocation;
+	r->ops->schedule(r);
 }
 
 void rollout_lease(struct rollout *r, enum held_state state, int64_t epoch, uint64_t deadline_usec,

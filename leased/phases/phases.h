@@ -17,7 +17,8 @@ extern const struct phase_row phases[PHASE_COUNT];
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
 /* Makes the rollout fail at the next poll. Returns -EALREADY if it is too late for that. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
-/* Cancels a rollout whose request `yields`, and keeps what it has copied. */
+/* Cancels a rollout whose request `yields`, and keeps what it has copied. After a commit, it
+ * leaves the clean-up pending. */
 void rollout_yield(struct rollout *rollout);
 /* Another rollout waits this long for that, or for the lease of a dead holder to expire. */
 #define YIELD_WAIT_USEC (2 * LEASE_TERM_USEC)

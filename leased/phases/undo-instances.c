@@ -26,8 +26,9 @@ static uint64_t grace_of(const struct rollout *r, const struct candidate *c)
 {
 	if (!c->ran || c->service->n_routes)
 		return 0;
-	return MIN2(c->service->stop_grace,
-		    ordering_is_paused(r) ? PAUSED_GRACE_USEC : DEFAULT_GRACE_USEC);
+	return MIN2(c->service->stop_grace, ordering_is_paused(r) || healing_is_urgent(r)
+						    ? PAUSED_GRACE_USEC
+						    : DEFAULT_GRACE_USEC);
 }
 
 enum phase_result phase_abort_start(struct rollout *r)

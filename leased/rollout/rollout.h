@@ -421,4 +421,13 @@ struct claiming *claiming_new(struct rollout *rollout);
 enum phase_result claiming_poll(struct claiming *claiming);
 void claiming_free(struct claiming *claiming);
 
+/* --- healing.c */
+
+/* Whether other work waits for the end of an abort: an operator's, or the rest of a heal. */
+bool healing_is_urgent(const struct rollout *rollout);
+/* Takes the result of a candidate's step. In a heal with `only`, it fails a candidate that keeps
+ * others waiting, and records the service of a failure. */
+enum phase_result healing_judge(struct rollout *rollout, const struct candidate *candidate,
+				enum phase_result result);
+
 #endif

@@ -333,9 +333,10 @@ struct rollout {
 	bool stopped;	/* a failpoint holds the rollout before this phase */
 	bool repeating; /* a retry in this phase has been reported */
 	bool polling;
-	bool renewed;	 /* the lease was renewed: renew the locks */
-	bool yielded;	 /* it was cancelled in favour of another change, and will be repeated */
-	char *cancelled; /* name of the operator who cancelled, or NULL */
+	bool renewed; /* the lease was renewed: renew the locks */
+	bool yielded; /* it ends early in favour of another change, and will be repeated */
+	uint64_t earliest_usec; /* it does not ask for the lease before this time; may be 0 */
+	char *cancelled;	/* name of the operator who cancelled, or NULL */
 	struct rollout_lease lease;
 	bool awaits_lease; /* no client could repeat it, so it waits for another holder */
 

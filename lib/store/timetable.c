@@ -174,3 +174,12 @@ int64_t timetable_changed_s(const struct timetable_row *row)
 	}
 	return (int64_t)(latest_usec / 1000000);
 }
+
+bool timetable_heals_at_shutdown(const struct timetable_row *row)
+{
+	const struct schedule_record *schedule = timetable_schedule(row);
+
+	return schedule && schedule->on_outage && schedule->command &&
+	       streq(schedule->command[0], "heal") &&
+	       !strv_contains(schedule->command, "--dry-run") && !timetable_is_paused(row);
+}

@@ -34,6 +34,8 @@ void timetable_clear(struct timetable *timetable);
 const struct schedule_record *timetable_schedule(const struct timetable_row *row);
 /* Returns the runs of that schedule (borrowed), and not those of an earlier namesake, or NULL. */
 const struct schedule_state *timetable_state(const struct timetable_row *row);
+/* Whether the row is a schedule that runs `heal` when a machine announces its shutdown. */
+bool timetable_heals_at_shutdown(const struct timetable_row *row);
 
 /* The functions below need a row that has a schedule. */
 

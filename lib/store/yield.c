@@ -1,4 +1,4 @@
-/* Interrupts a scheduled refresh of standbys that holds a lease. */
+/* Interrupts a scheduled refresh of standbys, or a scheduled heal, that holds a lease. */
 #include "lib/store/yield.h"
 
 #include "lib/model/namespace/deploy.h"

@@ -1,4 +1,5 @@
 /* Decides whether a machine or a region may be changed, and builds its next record (pure). */
+#include "lib/model/namespace/operations.h"
 #include "lib/model/rules/domain.h"
 #include "lib/bus/head-decode.h"
 #include "meshd/members/members.h"
@@ -367,7 +368,8 @@ static char *find_use(const struct head_row *row, const char *machine, char **re
 		return xasprintf("the state of namespace %s cannot be decoded", row->ns);
 	}
 	/* A scheduled refresh of standbys places neither instances nor volumes. */
-	if (head->open && !head->open->yields) {
+	if (head->open &&
+	    !(head->open->yields && operation_has(head->open->verb, TRAIT_ONLY_COPIES))) {
 		*ret_hint = xasprintf(
 			"wait until the deploy has finished, or run `ployzctl deploy sweep %s`",
 			row->ns);

@@ -1,5 +1,6 @@
 /* Drain (pure): plans how a namespace leaves some machines. What cannot move stays, with the
  * reason; it never refuses the plan. */
+#include "lib/model/rules/bound.h"
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
@@ -143,21 +144,12 @@ static void drain_volumes(struct planning *planning)
 
 /* --- slots */
 
-/* Returns a path of the machine that the service may write to, or NULL. */
-static const char *written_path(const struct service *service)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].bind && !service->mounts[i].readonly)
-			return service->mounts[i].bind;
-	return NULL;
-}
-
 /* Returns why the slot must not start on another machine, or NULL. The caller owns both results. */
 static char *loses_data(struct placing *placing, char **ret_hint)
 {
 	_cleanup_(move_clear) struct move move = move_of(placing);
 	const char *shared = volume_shared(placing),
-		   *path = placing->path ?: written_path(placing->service);
+		   *path = placing->path ?: service_written_path(placing->service);
 
 	if (path && !shared && !move.unrecorded)
 		return volume_explain_path(placing, path, ret_hint);
@@ -171,22 +163,24 @@ static char *loses_data(struct placing *placing, char **ret_hint)
 		      : xasprintf("volume %s has been removed", move.unrecorded);
 }
 
-/* Returns why a heal keeps a slot that a drain would move to `to`, or NULL. The caller owns both
- * results. */
-static char *heal_keeps(const struct placing *placing, const struct slot *slot,
-			const struct host *to, char **ret_hint)
+/* Returns why a heal keeps a slot wherever it could go, or NULL. The caller owns both results. */
+static char *heal_keeps(const struct placing *placing, const struct slot *slot, char **ret_hint)
 {
+	const struct relocation *relocation = placing->planning->input->relocation;
 	const struct service *service = placing->service;
 	const struct host *from = host_find(placing->planning, slot->machine);
 	char *held = NULL;
 
-	if (!placing->planning->input->relocation->heal)
-		return NULL;
-	if (from && from->view->probe) {
+	if (from && from->view->probe && !relocation->shutdown) {
 		*ret_hint = xstrdup("run `ployzctl machine rtt`");
 		return xstrdup("the machine answers");
 	}
-	held = held_why(placing, slot, ret_hint);
+	if (service->once || strv_contains(relocation->finished, slot->instance)) {
+		*ret_hint = xasprintf("if the machine does not return, run `ployzctl failover %s`",
+				      slot->machine);
+		return xstrdup("it has finished, and must not run again");
+	}
+	held = held_why(placing, slot, ret_hint) ?: held_image_data(placing, slot, ret_hint);
 	if (held)
 		return held;
 	if (service->replicas == REPLICAS_GLOBAL) {
@@ -195,11 +189,26 @@ static char *heal_keeps(const struct placing *placing, const struct slot *slot,
 				  slot->machine);
 		return xstrdup("the service is global, so the slot belongs to its machine");
 	}
-	if (service->update != UPDATE_STOP_FIRST || !to)
+	if (!relocation->only || strv_contains(relocation->only, service->name))
+		return NULL;
+	*ret_hint = xstrdup("run `ployzctl heal`");
+	return xstrdup("other services are healed first");
+}
+
+/* Returns why only an operator may move the slot to `to`, or NULL. The caller owns both results. */
+static char *needs_order(const struct placing *placing, const struct slot *slot,
+			 const struct host *to, char **ret_hint)
+{
+	const struct service *service = placing->service;
+	_cleanup_free_ char *bond = service_stays_bound(service) ? service_bond(service) : NULL;
+
+	if (!bond && service->update != UPDATE_STOP_FIRST)
 		return NULL;
 	*ret_hint = xasprintf("if the machine is off, run `ployzctl migrate %s/%s/%lld --to %s`",
 			      placing->planning->plan->ns, service->name, (long long)slot->slot,
 			      to->view->member->id);
+	if (bond)
+		return xasprintf("%s binds the service to its machine", bond);
 	return xstrdup("the service has `update: stop-first`, and its instance may still run");
 }
 
@@ -207,10 +216,18 @@ static void drain_slot(struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *hint = NULL, *choice = NULL, *why = loses_data(placing, &hint);
 	struct host *to = why ? NULL : choose_host(placing, &choice);
+	const struct relocation *relocation = placing->planning->input->relocation;
 
-	if (!why)
-		why = heal_keeps(placing, slot, to, &hint);
+	if (!why && relocation->heal)
+		why = heal_keeps(placing, slot, &hint);
+	if (!why && relocation->heal && to)
+		why = needs_order(placing, slot, to, &hint);
 	if (to && !why) {
+		if (relocation->shutdown) {
+			placing->update = UPDATE_START_FIRST;
+			placing->why_update =
+				"the old instance serves until its machine shuts down";
+		}
 		why = xasprintf("leaves machine %s; %s", slot->machine, choice);
 		move_slot(placing, slot, to, why);
 		return;

@@ -16,6 +16,9 @@ static char *by_life_cycle(const struct placing *placing, const struct host *hos
 
 	if (view->record_error)
 		return xasprintf("its member record cannot be decoded: %s", view->record_error);
+	if (relocation && relocation->shutdown && view->probe &&
+	    strv_contains(relocation->from, view->member->id))
+		return xstrdup("it is shutting down");
 	/* The preview of a drain may be made before the machine is marked. */
 	if (relocation && strv_contains(relocation->from, view->member->id))
 		return xstrdup(relocation->heal ? "it is unreachable" : "it is draining");

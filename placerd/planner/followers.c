@@ -12,14 +12,15 @@ static bool add(struct plan *plan, const char *service, bool ready)
 }
 
 /* A new instance would find a new copy of a volume by its name, and what it wrote there would be
- * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either.
- */
+ * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either,
+ * and a heal for any bystander, unless the old instances still serve. */
 bool followers_defer(const struct placing *placing, const struct instance *seen)
 {
 	struct plan *plan = placing->planning->plan;
 	const char *name = placing->service->name;
 	const bool ready = seen && seen->state == INSTANCE_READY;
-	bool later = placing->planning->input->relocation && !ready;
+	const struct relocation *relocation = placing->planning->input->relocation;
+	bool later = relocation && (!ready || (relocation->heal && !relocation->shutdown));
 
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		later |= plan->volumes[i].from || plan->volumes[i].fill;

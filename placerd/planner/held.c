@@ -97,6 +97,15 @@ static char *hint_drain(const char *machine, bool with_data)
 			 machine);
 }
 
+char *held_image_data(const struct placing *placing, const struct slot *slot, char **ret_hint)
+{
+	char *data = data_left(placing, slot);
+
+	if (data)
+		*ret_hint = hint_drain(slot->machine, true);
+	return data;
+}
+
 char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint)
 {
 	const struct host *host = undrained_host(placing->planning, slot->machine);

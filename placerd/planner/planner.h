@@ -377,6 +377,8 @@ void jobs_plan(struct planning *planning);
 /* Returns why the slot stays on its unavailable machine, or NULL if it may start elsewhere. Unless
  * `ret_hint` is NULL, it receives the next step. The caller owns both. */
 char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint);
+/* The same for the data in an image's VOLUME alone, also on a machine that answers. */
+char *held_image_data(const struct placing *placing, const struct slot *slot, char **ret_hint);
 /* Whether the machine is only slow, so that a plan that gives up its instances will be refused. */
 bool held_is_slow(const struct planning *planning, const char *machine);
 /* Refuses a plan that replaces or gives up a slot that must stay. Call it after all placing. */

@@ -235,6 +235,14 @@ void slots_place(struct placing *placing)
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
+/* Includes the restarts that follow a scheduled heal. */
+static bool is_healing(const struct planning *planning)
+{
+	const struct relocation *relocation = planning->input->relocation;
+
+	return relocation && (relocation->heal || relocation->yields);
+}
+
 /* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
 static void replace_kept(struct placing *placing, size_t at, const char *other)
 {
@@ -262,8 +270,10 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 			  (long long)kept.slot, kept.service, other, obstacle);
 		return;
 	}
-	/* A job that has finished uses no address any more. */
-	if (!down && !placing->service->once && host_instance(host, slot->instance)->finished)
+	/* A job that has finished uses no address any more. Only an operator repeats a migration.
+	 */
+	if (!down && (!placing->service->once || is_healing(planning)) &&
+	    host_instance(host, slot->instance)->finished)
 		return;
 	if (followers_defer(placing, host_instance(host, slot->instance)))
 		return;

@@ -178,7 +178,7 @@ static const struct codec_field deploy_fields[] = {
 	FIELD(struct deploy, unserved, CODEC_STRV,
 	      .note = "routes that a gateway cannot serve, with the reason"),
 	FIELD(struct deploy, failed_service, CODEC_STRING,
-	      .note = "in a failover, the service that could not start"),
+	      .note = "in a failover or a heal, the service that could not start"),
 	FIELD(struct deploy, aborted, CODEC_STRV,
 	      .note = "services that the deploy started before it failed; their output is kept"),
 	FIELD(struct deploy, next_deploy, CODEC_NAME,

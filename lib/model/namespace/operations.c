@@ -70,6 +70,7 @@ const char *relocation_verb(const struct relocation *relocation)
 
 bool request_yields(const struct deploy_request *request)
 {
-	return operation_has(request->verb, TRAIT_YIELDS) && request->capture &&
-	       request->capture->yields;
+	return operation_has(request->verb, TRAIT_YIELDS) &&
+	       ((request->capture && request->capture->yields) ||
+		(request->relocation && request->relocation->yields));
 }

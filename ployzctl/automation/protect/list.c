@@ -1,9 +1,11 @@
 /* Lists what is protected and what is not, each with its command (pure decision). */
 #include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/bound.h"
 #include "ployzctl/automation/protect/protect.h"
 
 #define NEXT_PROTECT "run `ployzctl protect`"
 #define NEXT_MACHINE "run `ployzctl machine add USER@HOST`"
+#define NEXT_FAILOVER "if its machine dies, run `ployzctl failover MACHINE`"
 
 static const struct codec_field protect_item_fields[] = {
 	FIELD(struct protect_item, object, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -99,6 +101,16 @@ static bool mounts_volume(const struct service *service)
 	return false;
 }
 
+static void add_bound(const struct listing *l, const char *object, const struct service *service)
+{
+	_cleanup_free_ char *bond = service_bond(service);
+
+	add(l, object, false,
+	    xasprintf("it is not healed, because %s binds it to its machine", bond),
+	    xstrdup("if it works on any machine, set `movable: true` (in a Compose file, under "
+		    "`x-ployz`), and deploy again"));
+}
+
 /* The items of the volumes stand for the services that mount them. */
 static void add_unhealed(const struct listing *l, const struct head *head)
 {
@@ -111,11 +123,16 @@ static void add_unhealed(const struct listing *l, const struct head *head)
 		if (mounts_volume(service) || service->once || !service->replicas ||
 		    service->replicas == REPLICAS_GLOBAL)
 			continue;
-		if (!readiness_is_healable(service))
-			add_gap(l, object,
-				"it is not healed, because it has a host path or `update: "
-				"stop-first`",
-				"if its machine dies, run `ployzctl failover MACHINE`");
+		if (service_written_path(service))
+			add(l, object, false,
+			    xasprintf("it is not healed, because it can write to the host path %s",
+				      service_written_path(service)),
+			    xstrdup("keep that data in a volume; or, " NEXT_FAILOVER));
+		else if (service->update == UPDATE_STOP_FIRST)
+			add_gap(l, object, "it is not healed, because it has `update: stop-first`",
+				NEXT_FAILOVER);
+		else if (service_stays_bound(service))
+			add_bound(l, object, service);
 		else if (strv_count(service->placement.machines) == 1)
 			add_gap(l, object, "its `placement` permits only one machine",
 				"name a second one there, and deploy again");
@@ -175,7 +192,7 @@ static void add_standby(const struct listing *l, const char *object,
 		add(l, object, true,
 		    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age,
 			      row->name, times),
-		    xstrdup("if its machine dies, run `ployzctl failover MACHINE`"));
+		    xstrdup(NEXT_FAILOVER));
 	else
 		add(l, object, false, xstrdup("it has no standby yet"),
 		    xasprintf("run `ployzctl schedule run %s`", row->name));

@@ -32,9 +32,10 @@ static int end_refresh(struct ployzctl *ctl, char *ns)
 	ctl->options.wait = CANCEL_USEC;
 	if (waiting_await(ctl, &waiting, ns) > 0)
 		return 0;
-	return session_refuse(FAILURE_LEASE_HELD, "run `ployzctl lease ls`",
-			      "cannot end the refresh of namespace %s: deploy %s is still open", ns,
-			      head->open->deploy);
+	return session_refuse(
+		FAILURE_LEASE_HELD, "run `ployzctl lease ls`",
+		"cannot end the scheduled work in namespace %s: deploy %s is still open", ns,
+		head->open->deploy);
 }
 
 static int delete_standbys(struct ployzctl *ctl, const struct standby_site *site)

@@ -118,7 +118,11 @@ static int confirm(const struct protect_state *state, const struct schedule_choi
 	if (choice->adds_heal)
 		terminal_line(stderr, "schedule " PROTECT_HEAL
 				      " will replace the replicas of a machine that is silent for "
-				      "8 s, also in a reboot; it moves no data");
+				      "8 s or announces a reboot; it moves no data");
+	if (choice->adds_heal)
+		terminal_line(stderr,
+			      "  a replica on a machine that is only cut off then runs twice; "
+			      "`update: stop-first` prevents that for a service");
 	if (choice->standby_usec)
 		print_costs(state, choice->standby_usec);
 	if (session_confirm(state->status.ctl->options.yes, "Protect the cluster?",

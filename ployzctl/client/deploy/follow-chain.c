@@ -56,6 +56,9 @@ static void on_restarted(int exit_code, const struct deploy *own, void *userdata
 		chain->fn(chain->code ?: exit_code, record, chain->userdata);
 		return;
 	}
+	/* leased repeats a restart that has yielded to another change. */
+	if (exit_code == EXIT_LEASE_HELD && own && own->next_deploy)
+		exit_code = EXIT_DONE;
 	/* A restart after a failover commits, and inherits the pending clean-up. */
 	if (exit_code && !(own && own->changed))
 		for (char **service = chain->followers.current; service && *service; service++)

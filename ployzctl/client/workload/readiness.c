@@ -1,6 +1,7 @@
 /* Compares what the manifests ask for with what the machines run, and describes each readiness
  * problem and its next step (pure). */
 #include "lib/model/namespace/operations.h"
+#include "lib/model/rules/bound.h"
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/crash-loop.h"
 #include "lib/model/rules/domain.h"
@@ -232,10 +233,10 @@ static char *unobserved_step(const struct service_case *s, const struct response
 bool readiness_is_healable(const struct service *service)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
-		if (!service->mounts[i].tmpfs &&
-		    (service->mounts[i].volume || !service->mounts[i].readonly))
+		if (service->mounts[i].volume)
 			return false;
-	return service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
+	return !service_stays_bound(service) && !service->once &&
+	       service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
 }
 
 static void add_remedy(const struct service_case *s, const char *machine, struct remedies *ret)
@@ -517,8 +518,8 @@ void readiness_problems(const struct workload *workload, struct problem_list *pr
 	readiness_standbys(workload, problems);
 }
 
-/* Notes a service whose replicas are all on one machine. Skips a service that mounts a volume or
- * whose machine is down, because `rebalance` would move neither. */
+/* Notes a service whose replicas are all on one machine. Skips a service that mounts a volume, is
+ * bound or whose machine is down, because `rebalance` would move none of these. */
 static void check_crowding(const struct service_case *s, struct problem_list *notes)
 {
 	const struct head_service *service = s->service;
@@ -526,8 +527,8 @@ static void check_crowding(const struct service_case *s, struct problem_list *no
 	const struct response *response = machine ? workload_response(s->workload, machine) : NULL;
 
 	if (response && response->contact >= CONTACT_FACTS && s->spec &&
-	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
-	    has_alternative(s, machine))
+	    !mounted_volume(s, false) && !service_stays_bound(s->spec) &&
+	    slots_on(service, machine) == service->n_slots && has_alternative(s, machine))
 		problem_add(notes, PROBLEM_REPLICAS_CROWDED,
 			    OBJECT_OF(s->head->ns, s->service->name),
 			    next_step_new("run `ployzctl rebalance %s`", s->head->ns),

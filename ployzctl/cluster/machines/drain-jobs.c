@@ -81,6 +81,7 @@ static void job_free(void *value)
 	pairs_free(&job->approved);
 	strv_free(job->shown);
 	failure_clear(&job->refusal);
+	heal_attempts_clear(&job->attempts);
 	free(job->deploy);
 	free(job);
 }
@@ -90,6 +91,7 @@ void drain_clear(struct drain *drain)
 	map_clear(&drain->jobs, job_free);
 	keyring_clear(&drain->keyring);
 	strv_free(drain->relocation.from);
+	strv_free(drain->relocation.finished);
 	free(drain->command);
 }
 
@@ -155,14 +157,23 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 {
 	struct drain_job *job = userdata;
 	const struct failure *failure = follow_failure(follow_chain_first(job->follow));
+	bool repeats;
 
 	if (!failure)
 		take_record(job, record);
 	end(job, failure);
 	job->exit_code = exit_code;
 	free(steal(job->deploy));
+	repeats = waiting_repeats(job->drain->ctl, &job->waiting);
+	/* heal.c queues a displaced job again when the other change is over. */
+	if (job->drain->relocation.yields && (repeats || exit_code == EXIT_LEASE_HELD)) {
+		job->displaced = true;
+		job->exit_code = EXIT_LEASE_HELD;
+		job->waiting.began_usec = job->waiting.began_usec ?: boot_now_usec();
+		return;
+	}
 	/* Without a plan, the deploy was that of an earlier command. */
-	if (!job->plan || waiting_repeats(job->drain->ctl, &job->waiting))
+	if (!job->plan || repeats || (!failure && heal_attempts_repeat(&job->attempts, record)))
 		job->state = DRAIN_QUEUED;
 	else
 		job->waiting = (struct waiting){ 0 };
@@ -192,6 +203,21 @@ static void watch(struct drain_job *job, const struct deploy_request *request)
 
 /* --- planning */
 
+static void check_heal(struct drain_job *job)
+{
+	const char *service = heal_attempts_find_wrong(job);
+
+	if (!service)
+		return;
+	failure_set(
+		&job->failure, FAILURE_REFUSED,
+		"use `ployzctl failover MACHINE`, or finish the upgrade (`ployzctl upgrade plan`)",
+		"placerd on machine %s is too old to leave service %s where it is",
+		job->drain->ctl->machine, service);
+	plan_free(steal(job->plan));
+	end(job, NULL);
+}
+
 static void on_plan(const struct failure *failure, void *answer, void *userdata)
 {
 	struct drain_job *job = userdata;
@@ -208,6 +234,7 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		job->plan = codec_copy(&plan_schema, plan);
 		older_text_warnings(job->plan);
 		job->state = DRAIN_PLANNED;
+		check_heal(job);
 	}
 }
 
@@ -270,7 +297,7 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 	if (!has_work(&drain->relocation, head)) {
 		end(job, NULL);
 	} else if (head->open && operation_is_same(head->open->verb, drain->verb) &&
-		   job->may_attach) {
+		   job->may_attach && (!head->open->yields || drain->relocation.yields)) {
 		job->may_attach = false;
 		job->deploy = xstrdup(head->open->deploy);
 		watch(job, NULL);
@@ -392,7 +419,9 @@ void drain_job_print(const struct drain_job *job, FILE *to)
 	for (size_t i = 0; i < job->plan->n_slots; i++) {
 		const struct plan_slot *slot = &job->plan->slots[i];
 
-		if (slot->action == SLOT_KEEP)
+		if (slot->action == SLOT_KEEP ||
+		    (job->attempts.selected &&
+		     !strv_contains(job->attempts.selected, slot->service)))
 			continue;
 		terminal_line(to, "%s: %s %s/%lld on %s%s%s%s", job->first->ns,
 			      slot_action_names[slot->action], slot->service, (long long)slot->slot,
@@ -424,7 +453,8 @@ static void submit(struct drain_job *job)
 	}
 	/* leased plans again, and a volume that could not move just now may be able to then. */
 	relocation.volumes = volumes != NULL;
-	relocation.only = volumes;
+	relocation.only =
+		drain->selects ? heal_attempts_select(&job->attempts, job->plan) : volumes;
 	for (size_t i = 0; i < job->plan->n_slots; i++)
 		share_secrets(job, &job->plan->slots[i]);
 	if (drain->ctl->signalled)
@@ -452,9 +482,15 @@ static struct drain_job *first_in(const struct drain *drain, enum drain_state st
 	return first;
 }
 
+/* Replicas that do not start must not keep those of other namespaces waiting, so a heal begins one
+ * more deploy after each interval. */
+#define HEAL_WIDEN_USEC (3 * 1000000ULL)
+
 static int dispatch(struct drain *drain, size_t at_once, bool moves)
 {
 	struct ployzctl *ctl = drain->ctl;
+	const bool widens = drain->relocation.heal && at_once > 1;
+	const uint64_t began_usec = boot_now_usec();
 	int r = 0;
 
 	ctl->interrupted = on_interrupted;
@@ -463,16 +499,17 @@ static int dispatch(struct drain *drain, size_t at_once, bool moves)
 		size_t n_planned, n_queued, n_busy;
 		struct drain_job *planned = first_in(drain, DRAIN_PLANNED, &n_planned);
 		struct drain_job *queued = first_in(drain, DRAIN_QUEUED, &n_queued);
+		const size_t more = widens ? (boot_now_usec() - began_usec) / HEAL_WIDEN_USEC : 0;
 
 		first_in(drain, DRAIN_BUSY, &n_busy);
 		if (planned && moves)
 			submit(planned);
 		else if (planned)
 			end(planned, NULL);
-		else if (queued && n_busy < at_once)
+		else if (queued && n_busy < at_once + more)
 			begin(queued);
 		else if (n_busy)
-			r = await_turn(ctl, UINT64_MAX);
+			r = await_turn(ctl, widens && queued ? HEAL_WIDEN_USEC : UINT64_MAX);
 		else
 			break;
 	}
@@ -517,6 +554,8 @@ int drain_jobs_move(struct drain *drain, size_t at_once)
 	for (struct map_item *i = NULL; r >= 0 && (i = map_next(&queued, i));) {
 		struct drain_job *job = i->value;
 
+		if (job->exit_code == EXIT_LEASE_HELD && job->displaced)
+			continue;
 		if (job->failure.code == FAILURE_STALE ||
 		    (at_once > 1 && queued.count > 1 && (job->refused || may_lack_room(job))))
 			job->state = DRAIN_QUEUED;

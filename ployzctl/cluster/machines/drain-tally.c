@@ -251,7 +251,7 @@ static void find_unmoved(struct drain_tally *tally, const struct drain_job *job)
 	const struct relocation *relocation = &job->drain->relocation;
 	struct drain_item item = { .ns = job->first->ns, .slot = -1 };
 
-	if (failure_is_set(&job->failure))
+	if (failure_is_set(&job->failure) && !(job->attempts.done && job->plan))
 		add_failed(tally, job, item);
 	for (size_t i = 0; job->plan && i < job->plan->n_slots; i++) {
 		const struct plan_slot *slot = &job->plan->slots[i];
@@ -262,6 +262,10 @@ static void find_unmoved(struct drain_tally *tally, const struct drain_job *job)
 		if (slot->stays &&
 		    (relocation->spread || strv_contains(relocation->from, slot->machine)))
 			add_stay(tally, item, slot->stays, slot->stays_hint);
+		item.machine = machine_of(job->first, &item);
+		if (failure_is_set(&job->failure) && job->attempts.done &&
+		    slot->action != SLOT_KEEP)
+			add_failed(tally, job, item);
 	}
 }
 

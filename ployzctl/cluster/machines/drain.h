@@ -12,6 +12,14 @@ enum drain_state {
 	DRAIN_BUSY,    /* waits for the store, for placerd or for a deploy */
 	DRAIN_PLANNED, /* has a plan that is not submitted yet */
 };
+/* The deploys of a heal in one namespace, as lists of services. All zero at the start. */
+struct heal_attempts {
+	char **selected; /* of the current deploy; NULL: it is the last one, and takes all */
+	char **deferred; /* they have failed or lagged */
+	char **done;
+	bool progressed; /* a deploy has committed since `deferred` was last empty */
+	bool singly;	 /* a deploy was refused, so each service gets its own */
+};
 /* The work for one namespace. */
 struct drain_job {
 	struct drain *drain;
@@ -23,6 +31,8 @@ struct drain_job {
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */
 	struct waiting waiting;
+	bool displaced; /* a scheduled heal has met another change of the namespace */
+	struct heal_attempts attempts;
 	/* The remaining fields belong to the last attempt. */
 	struct head *head; /* names `release` */
 	struct release *release;
@@ -39,7 +49,8 @@ struct drain {
 	const char *verb;	      /* drain, rebalance or heal */
 	const char *why;	      /* may be NULL */
 	char *command;		      /* the command line that continues the work */
-	struct relocation relocation; /* owns `from` */
+	struct relocation relocation; /* owns `from` and `finished` */
+	bool selects; /* a heal may use `only`, because the session's machine supports that */
 	struct keyring keyring;
 	struct map jobs; /* namespace → struct drain_job */
 };
@@ -64,6 +75,17 @@ int drain_jobs_plan(struct drain *drain);
 /* Plans and deploys the queued jobs, at most `at_once` at a time. */
 int drain_jobs_move(struct drain *drain, size_t at_once);
 void drain_clear(struct drain *drain);
+
+/* --- heal-attempts.c (pure decision) */
+
+/* Returns the services (borrowed) that the next deploy takes from the plan, or NULL for all. */
+char **heal_attempts_select(struct heal_attempts *attempts, const struct plan *plan);
+/* Takes the final record of that deploy, and returns whether another one follows. */
+bool heal_attempts_repeat(struct heal_attempts *attempts, const struct deploy *record);
+void heal_attempts_clear(struct heal_attempts *attempts);
+/* Returns a service (borrowed) that a heal must leave and the job's plan moves, or NULL. Only an
+ * older placerd makes such a plan. */
+const char *heal_attempts_find_wrong(const struct drain_job *job);
 
 /* --- drain-tally.c (pure) */
 

@@ -1,16 +1,23 @@
-/* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time.
- * For machines that are back, it finishes the clean-ups and starts the global services. It also
- * makes the missing second copies of images. */
+/* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time, or
+ * have announced a shutdown. For machines that are back, it finishes the clean-ups and starts the
+ * global services. It also makes the missing second copies of images. */
+#include "lib/store/yield.h"
 #include "ployzctl/client/deploy/spares.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/cluster/machines/drain.h"
 
+#define SCHEDULES_USEC (2 * 1000000ULL) /* a shutdown waits this long for a silent store */
+
 struct heal_options {
 	uint64_t unreachable_for;
+	bool await_schedule;
 };
 static const struct config_row rows[] = {
 	{ "unreachable-for", CONFIG_DURATION, offsetof(struct heal_options, unreachable_for), "1m",
 	  "DURATION", "how long a machine must have been unreachable", 0, 0 },
+	{ "await-schedule", CONFIG_BOOL, offsetof(struct heal_options, await_schedule), NULL, NULL,
+	  "in a shutdown: only wait until a schedule has moved this machine's replicas", 0, 0 },
 	OPTION_DRY_RUN("show what would be replaced, and change nothing"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
@@ -21,13 +28,14 @@ const struct verb_options options_heal = { rows, sizeof(struct heal_options), NU
 struct heal {
 	struct ployzctl *ctl;
 	uint64_t limit_usec;
-	struct drain drain;   /* `relocation.from` has the machines that have reached the limit */
+	bool leaves;	    /* the session's machine shuts down, whatever its facts say yet */
+	struct drain drain; /* `relocation.from`: those that have reached the limit or shut down */
 	struct drain globals; /* starts the missing instances of global services */
 	struct map heads;
 	char **up, **down; /* the members, as the session's machine finds them */
 	char **unreached;  /* those of `down` that no member is known to reach */
 	char **unknown;	   /* those of `unreached` that are not lost */
-	char **notes;	   /* one line for each of `down` */
+	char **notes;	   /* one line for each machine that is down or shuts down */
 	char **copied;	   /* the services whose image has got another copy */
 	bool postponed;	   /* a namespace waits for its lease */
 };
@@ -40,6 +48,8 @@ static void forget_observation(struct heal *heal)
 	strv_free(steal(heal->unknown));
 	strv_free(steal(heal->notes));
 	strv_free(steal(heal->drain.relocation.from));
+	strv_free(steal(heal->drain.relocation.finished));
+	heal->drain.relocation.shutdown = false;
 	drain_heads_clear(&heal->heads);
 	heal->postponed = false;
 }
@@ -79,7 +89,38 @@ static void judge(struct heal *heal, const struct witnesses *witnesses, const ch
 	strv_push(&heal->notes, note);
 }
 
-/* A cluster in which the session's machine reaches all others costs one request. */
+/* Adds all machines that shut down, also those without replicas, so that none becomes a target. */
+static void find_stopping(struct heal *heal, const struct snapshot *snapshot)
+{
+	struct relocation *relocation = &heal->drain.relocation;
+
+	for (char **machine = heal->up; *machine; machine++) {
+		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
+
+		if (!(reboot_is_recent(facts, time_now_usec()) && facts->stopping) &&
+		    !(heal->leaves && streq(*machine, heal->ctl->machine)))
+			continue;
+		relocation->shutdown = true;
+		strv_push(&relocation->from, xstrdup(*machine));
+		strv_push(&heal->notes, xasprintf("machine %s is shutting down", *machine));
+	}
+}
+
+/* A job counts as finished between its runs, and a new instance of it starts no process. */
+static void find_finished(struct relocation *relocation, const struct snapshot *snapshot)
+{
+	for (size_t i = 0; i < snapshot->n_instances; i++) {
+		const struct instances *list = snapshot->instances[i].list;
+
+		if (!strv_contains(relocation->from, list->machine))
+			continue;
+		for (size_t j = 0; j < list->n_instances; j++)
+			if (list->instances[j].finished && !list->instances[j].job)
+				strv_push(&relocation->finished, xstrdup(list->instances[j].id));
+	}
+}
+
+/* A cluster in which the session's machine reaches all others needs no witnesses. */
 static int observe(struct heal *heal, struct failure *failure)
 {
 	struct ployzctl *ctl = heal->ctl;
@@ -87,6 +128,7 @@ static int observe(struct heal *heal, struct failure *failure)
 	_cleanup_(peer_list_freep) struct peer_list *own = NULL;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
+	const struct machine_facts *facts = NULL;
 	int r = await_answer(ctl, SUBJECT_PEERS, &request, REQUEST_USEC, &own, failure);
 
 	if (r < 0)
@@ -95,16 +137,20 @@ static int observe(struct heal *heal, struct failure *failure)
 		strv_push(own->peers[i].reachable ? &heal->up : &heal->down,
 			  xstrdup(own->peers[i].machine));
 	strv_push(&heal->up, xstrdup(ctl->machine));
-	if (!heal->down)
-		return 0;
 	r = snapshot_read(ctl, &snapshot, failure);
 	if (r < 0)
 		return r;
-	witnesses_begin(&witnesses, ctl->machine, snapshot);
-	witnesses_take(&witnesses, ctl->machine, own);
-	r = witnesses_ask(ctl, &witnesses);
-	for (char **machine = heal->down; r == 0 && *machine; machine++)
+	facts = snapshot_machine_facts(snapshot, ctl->machine);
+	heal->drain.selects = facts && support_has(facts->features, FEATURE_HEALING);
+	find_stopping(heal, snapshot);
+	if (heal->down) {
+		witnesses_begin(&witnesses, ctl->machine, snapshot);
+		witnesses_take(&witnesses, ctl->machine, own);
+		r = witnesses_ask(ctl, &witnesses);
+	}
+	for (char **machine = heal->down; r == 0 && machine && *machine; machine++)
 		judge(heal, &witnesses, *machine);
+	find_finished(&heal->drain.relocation, snapshot);
 	return r;
 }
 
@@ -133,6 +179,27 @@ static int check_share(const struct heal *heal)
 
 /* --- replicas */
 
+/* Whether the job must wait for another change. A scheduled heal also leaves a free lease alone
+ * while the command that has held it may need it for a further deploy. */
+static bool must_wait(struct ployzctl *ctl, struct drain_job *job, const struct head *head)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(lease_view_freep) struct lease_view *view = NULL;
+
+	if (head->open && head->open->yields)
+		return false;
+	if (waiting_postpones(ctl, &job->waiting, head->ns)) {
+		job->displaced = true;
+		return true;
+	}
+	if (!job->drain->relocation.yields || waiting_is_over(ctl, &job->waiting) ||
+	    !(job->displaced || operation_has(head->verb, TRAIT_LEAVES_LOST)) ||
+	    await_answer(ctl, SUBJECT_LEASE_SHOW, &(struct lease_ref){ .ns = head->ns },
+			 REQUEST_USEC, &view, &failure) < 0)
+		return false;
+	return (uint64_t)view->quiet_ms < YIELD_PAUSE_USEC / 1000;
+}
+
 /* Returns 0, or an exit code after printing an error. */
 static int replace(struct heal *heal)
 {
@@ -158,9 +225,8 @@ static int replace(struct heal *heal)
 		struct drain_job *job = i->value;
 		const struct head *head = map_get(&heal->heads, i->key);
 
-		if (!ctl->options.dry_run && head && !(head->open && head->open->yields) &&
-		    drain_has_slots(head, drain->relocation.from) &&
-		    waiting_postpones(ctl, &job->waiting, i->key))
+		if (!ctl->options.dry_run && head &&
+		    drain_has_slots(head, drain->relocation.from) && must_wait(ctl, job, head))
 			heal->postponed = true;
 		else if (job->exit_code != EXIT_FAILED) /* the next `heal` tries again */
 			job->state = DRAIN_QUEUED;
@@ -168,6 +234,13 @@ static int replace(struct heal *heal)
 	r = ctl->options.dry_run ? drain_jobs_plan(drain) : drain_jobs_move(drain, DRAIN_AT_ONCE);
 	if (r < 0)
 		return ctl->signalled ? ctl->exit_code : EXIT_UNKNOWN;
+	for (struct map_item *i = NULL;
+	     drain->relocation.yields && (i = map_next(&drain->jobs, i));) {
+		const struct drain_job *job = i->value;
+
+		heal->postponed |=
+			job->exit_code == EXIT_LEASE_HELD && !waiting_is_over(ctl, &job->waiting);
+	}
 	return 0;
 }
 
@@ -192,6 +265,7 @@ static bool is_unhealed(const struct drain_job *job, const struct plan_slot *slo
 
 	return slot->stays && service &&
 	       strv_contains(job->drain->relocation.from, slot->machine) &&
+	       !strv_contains(job->drain->relocation.finished, slot->instance) &&
 	       readiness_is_healable(service);
 }
 
@@ -298,7 +372,8 @@ static int report_completion(const struct drain_job *job, json_t *completed)
 {
 	const struct ployzctl *ctl = job->drain->ctl;
 
-	if (drain_job_is_foreign(job))
+	/* The schedule's next run starts the instances for which this one has yielded. */
+	if (drain_job_is_foreign(job) || job->displaced)
 		return EXIT_DONE;
 	if (failure_is_set(&job->failure))
 		return session_report(&job->failure);
@@ -385,8 +460,9 @@ static int conclude(struct heal *heal)
 	for (char **note = heal->notes; note && *note; note++)
 		terminal_line(ctl->options.json ? stderr : stdout, "%s", *note);
 	for (char **machine = drain->relocation.from; machine && *machine; machine++)
-		json_array_append_new(json_object_get(document, "unreachable"),
-				      json_string(*machine));
+		if (strv_contains(heal->down, *machine))
+			json_array_append_new(json_object_get(document, "unreachable"),
+					      json_string(*machine));
 	if (ctl->options.dry_run)
 		drain_show_plans(drain, document);
 	if (drain->jobs.count &&
@@ -401,7 +477,8 @@ static int conclude(struct heal *heal)
 
 		code = code ?: result;
 	}
-	if (!ctl->ended) {
+	/* A machine that shuts down gets no global instance and no image. */
+	if (!ctl->ended && !drain->relocation.shutdown) {
 		const int result = complete(heal, json_object_get(document, "completed"));
 
 		code = code ?: result;
@@ -418,6 +495,56 @@ static int conclude(struct heal *heal)
 	return code;
 }
 
+/* --- --await-schedule */
+
+static void take_schedule(const struct stream_entry *entry, void *timetable)
+{
+	timetable_take(timetable, entry);
+}
+
+static bool has_healer(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
+	const struct snapshot_tap tap = { take_schedule, &timetable, true };
+
+	snapshot_read_tapped(ctl, SCHEDULES_USEC, &tap, &snapshot, &failure);
+	for (struct map_item *i = NULL; (i = map_next(&timetable.rows, i));)
+		if (timetable_heals_at_shutdown(i->value))
+			return true;
+	return false;
+}
+
+static bool moves_from(const struct drain *drain, const char *machine)
+{
+	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
+		const struct plan *plan = ((const struct drain_job *)i->value)->plan;
+
+		for (size_t j = 0; plan && j < plan->n_slots; j++)
+			if (streq(plan->slots[j].from, machine))
+				return true;
+	}
+	return false;
+}
+
+/* Repeats a dry run until that would move nothing from the session's machine. */
+static int await_schedule(struct heal *heal, struct failure *undecodable)
+{
+	struct ployzctl *ctl = heal->ctl;
+
+	if (!has_healer(ctl))
+		return EXIT_DONE;
+	ctl->options.dry_run = heal->leaves = true;
+	do {
+		const int code = run_round(heal, undecodable);
+
+		if (code || !moves_from(&heal->drain, ctl->machine))
+			return code;
+	} while (await_pause(ctl, WAITING_POLL_USEC) == 0);
+	return await_report(ctl, NULL);
+}
+
 int verb_heal(struct ployzctl *ctl, const struct command *command)
 {
 	const struct heal_options *options = command->options;
@@ -430,15 +557,21 @@ int verb_heal(struct ployzctl *ctl, const struct command *command)
 			   .verb = VERB_HEAL,
 			   .why = ctl->options.why,
 			   .command = xasprintf("ployzctl heal --unreachable-for %s", limit),
-			   .relocation = { .slot = -1, .heal = true } },
+			   .relocation = { .slot = -1, .heal = true, .yields = ctl->schedule } },
 		.globals = { .ctl = ctl,
 			     .verb = VERB_HEAL,
 			     .why = ctl->options.why,
 			     .command = xstrdup("ployzctl heal"),
-			     .relocation = { .slot = -1, .heal = true, .spread = true } },
+			     .relocation = { .slot = -1,
+					     .heal = true,
+					     .spread = true,
+					     .yields = ctl->schedule } },
 	};
-	int code = session_open(ctl) ?: run_round(&heal, &undecodable);
+	int code = session_open(ctl);
 
+	if (code || options->await_schedule)
+		return code ?: await_schedule(&heal, &undecodable);
+	code = run_round(&heal, &undecodable);
 	while (!code && heal.postponed)
 		code = await_pause(ctl, POLL_USEC) < 0 ? await_report(ctl, NULL)
 						       : run_round(&heal, &undecodable);

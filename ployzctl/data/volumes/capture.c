@@ -1,12 +1,10 @@
 /* `ployzctl volume snapshot` and `standby`: keep one instant of volumes, on their own machines or
  * on another. */
+#include "lib/store/yield.h"
 #include <time.h>
 
 #include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/data/volumes/volumes.h"
-
-/* The change to which a refresh has yielded takes the lease in this time. */
-#define YIELDED_USEC (10 * 1000000ULL)
 
 struct capture_options {
 	char *name;
@@ -248,7 +246,7 @@ bool capture_repeats(struct ployzctl *ctl, struct waiting *waiting, int code)
 		return waiting_repeats(ctl, waiting);
 	waiting->repeat = false;
 	waiting->unexplained = 0;
-	return waiting_may_begin(ctl, waiting) && await_pause(ctl, YIELDED_USEC) == 0;
+	return waiting_may_begin(ctl, waiting) && await_pause(ctl, YIELD_PAUSE_USEC) == 0;
 }
 
 int capture_target(struct ployzctl *ctl, const char *word, struct capture_request capture)

@@ -23,7 +23,7 @@ static void on_head(const struct head *head, void *userdata)
 	}
 	revision_list_add(&history->revisions, head);
 	open_deploy_free(steal(history->open));
-	/* A standby needs only committed images. */
+	/* A standby and a heal need only committed images. */
 	if (head->open && !head->open->yields)
 		history->open = codec_copy(&open_deploy_schema, head->open);
 	for (size_t i = 0; i < head->n_services; i++) {

@@ -542,6 +542,8 @@ static void line_state(struct script *s, char *line)
 		value = effects_text(r->record);
 	else if (streq(field, "generation") && r->pending_head && r->pending_head->n_volumes)
 		value = xasprintf("%lld", (long long)r->pending_head->volumes[0].generation);
+	else if (streq(field, "failed_service"))
+		value = xstrdup(r->record->failed_service);
 	else if (streq(field, "hint"))
 		value = xstrdup(r->record->failure ? r->record->failure->hint : r->failure.hint);
 	else if (streq(field, "volumes"))
@@ -613,6 +615,8 @@ static void run_line(struct script *s, char *line)
 		line_state(s, line);
 	else if (streq(kind, "cancel"))
 		rollout_cancel(s->rollout, "boss"), poll_rollout(s);
+	else if (streq(kind, "yield"))
+		rollout_yield(s->rollout), poll_rollout(s);
 	else if (streq(kind, "=") || streq(kind, "fails") || streq(kind, "notes"))
 		line_check(s, kind, line);
 	else

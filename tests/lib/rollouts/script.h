@@ -12,6 +12,7 @@
  *   write OUTCOME [N]      ends the pending append: done, superseded, conflict, refused or
  *                          unknown, at sequence N
  *   lease STATE [EPOCH]    held, lost, refused, released; `renewed` moves its deadline
+ *   yield                  another change asks for the lease
  *   fenced MACHINE JSON    the machine has answered in phase `list`; `-`: it has not
  *   members M…             the machine view from now on; `members -` is not live, `members ?` is
  * being compared with the store, `members !`: the store has lost entries unreached MACHINE meshd

@@ -209,7 +209,65 @@ static const struct row rebalances[] = {
 	  .edit = limit_to_one },
 };
 
+#define HEAL_WITH(keys) "{'from':['m1'],'heal':true," keys "}"
+#define SHUTDOWN HEAL_WITH("'shutdown':true")
+#define HOST_NETWORK ",'host_network':true"
+#define MIGRATE " => if the machine is off, run `ployzctl migrate shop/web/0 --to m2`\nno changes\n"
+#define BOUND "keep web.0 m1: the host's network binds the service to its machine" MIGRATE
+#define FINISHED                                                                             \
+	"keep web.0 m1: it has finished, and must not run again => if the machine does not " \
+	"return, run `ployzctl failover m1`\nno changes\n"
+#define PORT_MOVES                                                                                 \
+	"warning: service web takes its published port 80/tcp (loopback by default) from machine " \
+	"m1 to machine m2, so its clients must connect there\n"
+#define PUBLISHED ",'ports':{'p':{'port':80}},'publish':[{'port':'p','host_port':80}]"
+#define FOLLOWED(more)                                                                            \
+	SHOP(SERVICE("web", "") "," SERVICE("job",                                                \
+					    ",'depends_on':['web'],'replace_with':['web']" more), \
+	     "")
+
+static void finish_all(struct world *world)
+{
+	for (size_t i = 0; i < world->probes[1]->n_instances; i++)
+		world->probes[1]->instances[i].finished = true;
+}
+
 static const struct row heals[] = {
+	{ ROW("a heal leaves a bound service", "m1 unreachable; m2", WEB(HOST_NETWORK), "web.0@m1",
+	      HEAL, BOUND) },
+	{ ROW("unless it is movable", "m1 unreachable; m2", WEB(PUBLISHED ",'movable':true"),
+	      "web.0@m1", HEAL,
+	      "start web.0 m2\n" LEFT("did not answer", "web") PORT_MOVES "needs m2") },
+	{ ROW("a drain moves it", "m1 unreachable; m2", WEB(PUBLISHED), "web.0@m1", DRAIN,
+	      "start web.0 m2\n" LEFT("did not answer", "web") PORT_MOVES "needs m2") },
+	{ ROW("a service that runs once stays", "m1 unreachable; m2", WEB(",'once':true"),
+	      "web.0@m1", HEAL, FINISHED) },
+	{ ROW("so does a finished instance", "m1 unreachable; m2", WEB(",'may_finish':true"),
+	      "web.0@m1", HEAL_WITH("'finished':['shop.web.0.old']"), FINISHED) },
+	{ ROW("and one that follows a healed service", "m1 unreachable; m2",
+	      FOLLOWED(",'once':true"), "web.0@m1 job.0@m2=ready", HEAL,
+	      "start web.0 m2\n" LEFT("did not answer", "web") "needs m2"),
+	  .edit = finish_all },
+	{ ROW("another follower is restarted after the commit", "m1 unreachable; m2", FOLLOWED(""),
+	      "web.0@m1 job.0@m2=ready", HEAL,
+	      "start web.0 m2\n" LEFT(
+		      "did not answer",
+		      "web") "warning: service job keeps the old addresses of its `replace_with` "
+			     "until it is restarted after the commit\nneeds m2") },
+	{ ROW("a deferred service stays", "m1 unreachable; m2", WEB(""), "web.0@m1",
+	      HEAL_WITH("'only':['db']"),
+	      "keep web.0 m1: other services are healed first => run `ployzctl heal`\nno "
+	      "changes\n") },
+	{ ROW("a replica leaves a machine that shuts down", "m1; m2", WEB(""), "web.0@m1=ready",
+	      HEAL_WITH("'shutdown':true,'only':['web']"),
+	      "replace web.0 m2 from m1\nneeds m1 m2") },
+	{ ROW("not for another one that does", "m1; m2; m3", WEB(""), "web.0@m1=ready",
+	      "{'from':['m1','m2'],'heal':true,'shutdown':true}",
+	      "replace web.0 m3 from m1\nneeds m1 m3") },
+	{ ROW("a bound service stays there", "m1; m2", WEB(HOST_NETWORK), "web.0@m1=ready",
+	      SHUTDOWN, BOUND) },
+	{ ROW("a movable one starts first", "m1; m2", WEB(PUBLISHED ",'movable':true"),
+	      "web.0@m1=ready", SHUTDOWN, "replace web.0 m2 from m1\n" PORT_MOVES "needs m1 m2") },
 	{ ROW("a heal replaces a replica", "m1 unreachable; m2", WEB(""), "web.0@m1", HEAL,
 	      "start web.0 m2\n" LEFT("did not answer", "web") "needs m2") },
 	{ ROW("not of a machine that answers", "m1; m2", WEB(""), "web.0@m1=ready", HEAL,

@@ -22,9 +22,8 @@
 #define HEALED                                                                                   \
 	"yes: schedule protect-heal replaces those of a dead machine every 15m, and 5s into an " \
 	"outage; see `ployzctl schedule show protect-heal`"
-#define UNHEALED                                                                            \
-	"no: it is not healed, because it has a host path or `update: stop-first`; if its " \
-	"machine dies, run `ployzctl failover MACHINE`"
+#define UNHEALED "no: it is not healed, because "
+#define FAIL_OVER "if its machine dies, run `ployzctl failover MACHINE`"
 #define ONE_STORE "no: it runs on one machine, without which nothing is healed; it needs three"
 #define REFRESHED(name)                                      \
 	"yes: its standby is 60 min old, and schedule " name \
@@ -62,11 +61,18 @@ static const struct row rows[] = {
 	{ "a healed service is not listed", { "service", ALL, WEB("") }, "" },
 	{ "one that must not run twice is",
 	  { "shop/web", ALL, WEB(",'update':'stop-first'") },
-	  UNHEALED },
+	  UNHEALED "it has `update: stop-first`; " FAIL_OVER },
 	{ "so is one that writes to a host path",
-	  { "shop/web machines=2", ALL, WEB(BIND("")) },
-	  UNHEALED },
-	{ "not one that only reads there", { "service", ALL, WEB(BIND(",'readonly':true")) }, "" },
+	  { "shop/web machines=2", ALL, WEB(BIND("") ",'movable':true") },
+	  UNHEALED
+	  "it can write to the host path /srv; keep that data in a volume; or, " FAIL_OVER },
+	{ "one that only reads there is listed with the key",
+	  { "shop/web", ALL, WEB(BIND(",'readonly':true")) },
+	  UNHEALED "the host path /srv binds it to its machine; if it works on any machine, set "
+		   "`movable: true` (in a Compose file, under `x-ployz`), and deploy again" },
+	{ "and is healed with it",
+	  { "service", ALL, WEB(BIND(",'readonly':true") ",'movable':true") },
+	  "" },
 	{ "a pinned service is listed",
 	  { "shop/web", ALL, WEB(",'placement':{'machines':['m0']}") },
 	  "no: its `placement` permits only one machine; name a second one there, and deploy "
