@@ -221,6 +221,14 @@ uint64_t due_outage_usec(uint64_t changed_usec, uint64_t delay_usec, uint64_t ru
 	return UINT64_MAX;
 }
 
+uint64_t due_shutdown_usec(uint64_t announced_usec, uint64_t delay_usec, uint64_t run_usec)
+{
+	if (!announced_usec)
+		return UINT64_MAX;
+	return announced_usec > run_usec ? announced_usec
+					 : due_outage_usec(announced_usec, delay_usec, run_usec);
+}
+
 /* Each schedule has its own order of the machines, which spreads the runs. */
 uint64_t due_stagger_usec(const struct map *members, const char *machine, const char *name)
 {

@@ -50,6 +50,9 @@ struct schedule_state *due_claim_now(const struct due_input *input, const char *
 /* Returns when the next run for an outage that has begun or ended at `changed_usec` is due, or
  * UINT64_MAX. `run_usec` is the start of the last run. */
 uint64_t due_outage_usec(uint64_t changed_usec, uint64_t delay_usec, uint64_t run_usec);
+/* The same for a shutdown that was announced at `announced_usec`, which may be 0. The first run is
+ * due at once. */
+uint64_t due_shutdown_usec(uint64_t announced_usec, uint64_t delay_usec, uint64_t run_usec);
 /* Returns how long the machine lets the others go first. `members` has their ids as keys. */
 uint64_t due_stagger_usec(const struct map *members, const char *machine, const char *name);
 
@@ -90,6 +93,8 @@ struct timerd {
 	struct clock_vote *clock;
 	struct observer *observer; /* NULL until a schedule has `on_outage` */
 	struct map outages;	   /* machine → struct outage; see outages.c */
+	char **stopping;	   /* the machines that have announced a shutdown, and answer */
+	uint64_t announced_usec;   /* the last of their announcements, or 0; boot-time clock */
 	struct map turns;	   /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
 	const struct follow_ops *follow_ops; /* borrowed */

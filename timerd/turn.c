@@ -202,6 +202,9 @@ static bool has_outage(struct timerd *timerd, const struct turn *turn,
 
 	if (schedule && schedule->on_outage)
 		due_usec = outages_due_usec(timerd, schedule->on_outage, turn->last_usec);
+	if (schedule && timetable_heals_at_shutdown(row))
+		due_usec = MIN2(due_usec, due_shutdown_usec(timerd->announced_usec,
+							    schedule->on_outage, turn->last_usec));
 	if (due_usec > now_usec && due_usec != UINT64_MAX)
 		timer_arm_within(timerd->wake, due_usec - now_usec);
 	return due_usec <= now_usec;

@@ -138,7 +138,8 @@ char **observation_list(const struct observation *observation, enum observed_sta
 	char **list = NULL;
 
 	for (struct map_item *i = NULL; observation && (i = map_next(&observation->machines, i));)
-		if (((const struct observed_machine *)i->value)->state == state)
+		if (((const struct observed_machine *)i->value)->state == state ||
+		    observation_of(observation, i->key) == state)
 			strv_push(&list, xstrdup(i->key));
 	return list;
 }

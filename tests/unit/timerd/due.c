@@ -235,6 +235,24 @@ static void outages(void)
 		       (long long)rows[i].due_s, rows[i].name);
 }
 
+static void shutdowns(void)
+{
+	static const struct {
+		const char *name;
+		uint64_t announced_s, run_s, due_s;
+	} rows[] = {
+		{ "no run is due without an announcement", 0, 0, UINT64_MAX / SECOND_USEC },
+		{ "one is due at an announcement, also just after a run", 100, 99, 100 },
+		{ "and again after the delay", 100, 100, 105 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		is_int((long long)(due_shutdown_usec(rows[i].announced_s * SECOND_USEC,
+						     5 * SECOND_USEC, rows[i].run_s * SECOND_USEC) /
+				   SECOND_USEC),
+		       (long long)rows[i].due_s, rows[i].name);
+}
+
 int main(void)
 {
 	one_run_at_a_time();
@@ -245,6 +263,7 @@ int main(void)
 	jobs();
 	stagger();
 	outages();
+	shutdowns();
 	timetable_clear(&timetable);
 	return tap_done();
 }
