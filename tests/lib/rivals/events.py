@@ -83,7 +83,6 @@ class Drain(Event):
 
 class Reboot(Event):
     title = 'a machine reboots'
-    timed = False
 
     async def cause(self) -> None:
         await self.machine.reboot()
