@@ -32,6 +32,7 @@ struct answer {
 	size_t size;
 	char body[BODY_MAX];
 	uint64_t words; /* bytes of the pattern after the body */
+	bool fetched;	/* another service has answered with 200 */
 };
 
 /* A path that begins with `prefix`; `rest` is what follows it. */
@@ -41,6 +42,7 @@ struct page {
 };
 
 static const char *service_name = "testsvc";
+static const char *required; /* NAME:PORT/PATH, without which the front page answers 500 */
 static atomic_bool healthy = true;
 
 static void wait_ms(long ms)
@@ -227,6 +229,7 @@ static void give_fetch(const char *rest, struct answer *answer)
 	answer->body[answer->size] = '\0';
 	body = strstr(answer->body, "\r\n\r\n");
 	answer->status = body ? 200 : 502;
+	answer->fetched = strncmp(answer->body, "HTTP/1.1 200 ", 13) == 0;
 	if (body) {
 		answer->size = strlen(body + 4);
 		memmove(answer->body, body + 4, answer->size);
@@ -245,6 +248,12 @@ static void give_name(const char *rest, struct answer *answer)
 	char host[256] = "";
 
 	(void)rest;
+	if (required)
+		give_fetch(required, answer);
+	if (required && !answer->fetched) {
+		answer->status = 500;
+		return;
+	}
 	gethostname(host, sizeof(host) - 1);
 	say(answer, 200, "%s\nhost %s\n", service_name, host);
 }
@@ -520,6 +529,7 @@ static int take_options(int argc, char **argv)
 	static const struct option options[] = {
 		{ "port", required_argument, NULL, 'p' },
 		{ "name", required_argument, NULL, 'n' },
+		{ "requires", required_argument, NULL, 'q' },
 		{ "start-after", required_argument, NULL, 's' },
 		{ "die-after", required_argument, NULL, 'd' },
 		{ "exit", required_argument, NULL, 'e' },
@@ -551,6 +561,9 @@ static int take_options(int argc, char **argv)
 			break;
 		case 'n':
 			service_name = optarg;
+			break;
+		case 'q':
+			required = optarg;
 			break;
 		case 's':
 			start_after = strtol(optarg, NULL, 10);

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 use lib 'tests/soak/histories';
 use Forecast;
+use List::Util 'min';
 use Model;
 use Test::More;
 use Traits;
@@ -101,6 +102,7 @@ for (
 	[ 'no empty start with `backup: false`', 'newer-copy-exists', sub { give_up; @$volume{qw(copies is_saved)} = ([], 0) } ],
 	[ 'no recovery and no copy', '', sub { give_up; $volume->{copies} = [] } ],
 	[ 'no recovery of a service without volumes', 'service-stays-down', sub { give_up; $service->{volumes} = [] } ],
+	[ 'no recovery of one that can write to a host path', '', sub { give_up; @$service{qw(volumes written_path)} = ([], '/srv') } ],
 ) {
 	my ($name, $kind, $change) = @$_;
 	predict_failover;
@@ -118,6 +120,11 @@ sub add_dependent {
 	($outcome->{before}{web}, $outcome->{after}{web}) = ({ replicas => $_[0] }, { replicas => 1 });
 }
 
+sub add_task {
+	$app->{tasks} = [ { name => 'seed' } ];
+	push @{ $loss->{services} }, { namespace => 'shop', service => 'seed', recovered => 1 };
+}
+
 for (
 	[ 'one command that brings everything back', '', sub { } ],
 	[ 'a second command', 'commands-mispredicted', sub { unshift @{ $loss->{commands} }, 'ployzctl recover' } ],
@@ -125,10 +132,13 @@ for (
 	[ 'a failure although everything is back', 'wrong-exit-code', sub { $outcome->{code} = 6 } ],
 	[ 'success without a replica', 'wrong-exit-code', sub { $service->{replicas} = 2 } ],
 	[ 'success without a volume', 'wrong-exit-code', sub { $found = {} } ],
+	[ 'success after a failed migration', 'wrong-exit-code', sub { $outcome->{is_unmigrated} = 1 } ],
+	[ 'a failure after a failed migration', '', sub { @$outcome{qw(is_unmigrated code)} = (1, 6) } ],
 	[ 'two revisions', 'wrong-revisions', sub { $outcome->{revisions} = 2 } ],
 	[ 'a second revision for a lost dependent', 'wrong-revisions', sub { add_dependent 0; $outcome->{revisions} = 2 } ],
 	[ 'the restart of a surviving dependent', '', sub { add_dependent 1; $outcome->{revisions} = 2 } ],
 	[ 'nothing can return', '', sub { give_up; delete $loss->{commands}; @$outcome{qw(code revisions)} = (6, 0) } ],
+	[ 'only the slot of a task can return', '', sub { give_up; add_task; $outcome->{code} = 6 } ],
 	[ 'a lost VOLUME that is named', '', sub { $loses_cache = 1; @$loss{qw(uncopied complete)} = ([$UNCOPIED], 0) } ],
 	[ 'a lost VOLUME that is not named', 'records-mispredicted', sub { $loses_cache = 1 } ],
 	[ 'a named VOLUME that is not lost', 'records-mispredicted', sub { $loss->{uncopied} = [$UNCOPIED] } ],
@@ -138,10 +148,58 @@ for (
 	@$loss{qw(machines changes commands)} = (['m2'], 1, ['ployzctl failover m2']);
 	($outcome, $loses_cache) = ({ code => 0, revisions => 1, before => { db => { replicas => 0 } }, after => { db => $site } }, 0);
 	$change->();
-	my @misses = (Forecast::command_misses($app, $loss), Forecast::outcome_misses($app, $outcome, $found),
+	my @misses = (Forecast::command_misses($app, $loss), Forecast::outcome_misses($app, $loss, $outcome, $found),
 		Forecast::image_volume_misses($app, $loss, $loses_cache));
 	is "@{[ map { $_->[0] } @misses ]}", $kind, "$name: " . ($kind || 'no miss');
 }
+
+# The migration has last run after the standby was made. `db` publishes a port, and moves with --leave-paths.
+my ($sites, $leaves_paths, @runs);
+
+sub predict_migration {
+	predict_failover;
+	push @{ $app->{services} }, { name => 'web', needs_schema => 1 };
+	@$app{qw(migrated lost)} = (3, { db => 1 });
+	@$service{qw(written_path host_port)} = ('/srv', 8443);
+	@$loss{qw(notes uncopied)} = (['shop: the migration of service web runs again'], ['host path /srv of service shop/db']);
+	$loss->{services}[0]{ports} = [ { port => 8443, to => ['m3'] } ];
+	$sites = { db => { replicas => 1, pages => 2, port => 'm3' }, web => { replicas => 1, pages => 2 } };
+	$outcome = { before => { db => { replicas => 0 } }, after => $sites, output => "port 8443/tcp moves from m2 to m3\n" };
+	($leaves_paths, @runs) = (1, 'migration');
+}
+
+for (
+	[ 'a repeated migration', '', sub { } ],
+	[ 'a skipped migration', 'page-fails', sub { @runs = (); $loss->{notes} = []; $sites->{web}{pages} = 0 } ],
+	[ 'a page that fails through one gateway', 'page-fails', sub { $sites->{db}{pages} = 1 } ],
+	[ 'a page that fails without db', '', sub { $sites->{db}{replicas} = $sites->{web}{pages} = 0 } ],
+	[ 'a run that is not announced', 'migration-mispredicted', sub { $loss->{notes} = [] } ],
+	[ 'an announced run that is missing', 'migration-mispredicted', sub { @runs = () } ],
+	[ 'a run that the copy has', 'needless-run', sub { $app->{migrated} = 2 } ],
+	[ 'a run for an older copy of another volume', '', sub { $app->{migrated} = 2; $found->{more}{records} = [1] } ],
+	[ 'two runs', 'needless-run', sub { push @runs, 'migration' } ],
+	[ 'a repeated seed', 'needless-run', sub { push @runs, 'seed' } ],
+	[ 'a path that is left without the option', 'path-left-silently', sub { $leaves_paths = 0 } ],
+	[ 'a path that is left without a volume', 'path-left-silently', sub { $service->{volumes} = [] } ],
+	[ 'a lost path that is not named', 'path-left-silently', sub { $loss->{uncopied} = [] } ],
+	[ 'a path on a surviving machine', '', sub { ($leaves_paths, $app->{lost}, $loss->{uncopied}) = (0, {}, []) } ],
+	[ 'a port that does not answer', 'page-fails', sub { delete $sites->{db}{port} } ],
+	[ 'a port on another machine', 'port-not-named', sub { $loss->{services}[0]{ports}[0]{to} = ['m1'] } ],
+	[ 'a port that the failover does not name', 'port-not-named', sub { $outcome->{output} = "db returns on m3\n" } ],
+	[ 'a port that has not moved', '', sub { $outcome->{output} = ''; $outcome->{before}{db}{replicas} = 1 } ],
+) {
+	my ($name, $kind, $change) = @$_;
+	predict_migration;
+	$change->();
+	my @misses = (Forecast::page_misses($app, $sites), Forecast::run_misses($app, $loss, $found, @runs),
+		Forecast::path_misses($app, $loss, $sites, $leaves_paths), Forecast::port_misses($app, $loss, $outcome));
+	is "@{[ map { $_->[0] } @misses ]}", $kind, "$name: " . ($kind || 'no miss');
+}
+
+predict_failover;
+is_deeply [ Forecast::leave_paths_step($app, $loss) ], [], 'a service that returns has no step';
+$row->{refused} = ['db can write to /srv; run `ployzctl failover m2 --leave-paths`'];
+is_deeply [ Forecast::leave_paths_step($app, $loss) ], [qw(failover m2 --leave-paths)], 'the step comes from the reason of its volume';
 
 predict_failover;
 push @{ $loss->{services} }, { namespace => 'shop', service => 'web', needs => 'db', left => 1, recovered => 2 };
@@ -153,8 +211,14 @@ for my $first (0, 21013) {
 	my %count;
 	$count{$_}++ for map { keys %{ Traits::of_prediction($_) } } $first .. $first + 39;
 	is "@{[ grep { $count{$_} >= 2 } sort keys %count ]}",
-		'accepts-rewind btrfs dependency failed-attempt image-volume podman returning-machine rewound-disk two-machines',
+		'accepts-rewind btrfs dependency failed-attempt failed-migration finished-service image-volume once podman pre-deploy ' .
+		'published-port read-path returning-machine rewound-disk two-machines written-path',
 		"the 40 seeds from $first have each trait at least twice";
+}
+
+for my $trait (qw(pre-deploy once failed-migration finished-service read-path written-path published-port)) {
+	my @counts = map { scalar grep { Traits::of_prediction($_)->{$trait} } $_ .. $_ + 19 } 0 .. 39;
+	cmp_ok min(@counts), '>=', 3, "any 20 consecutive seeds have $trait at least three times";
 }
 
 for ([ PATTERNS => 'typo' ], [ MINUTES => 'ten' ], [ SEED => '-1' ], [ PREDICTIONS => 'many' ]) {

@@ -1,10 +1,16 @@
 # The namespace of the pattern `prediction`, and its random history. Each volume gets one record after each command, and
 # none during a command, so the model has the exact records of every copy.
 #
-#   services    { name, host, image, replicas, volumes, placement, depends_on, switch }; the first one is `db`
+#   services    { name, host, image, replicas, volumes, placement, depends_on, switch, written_path, host_port, needs_schema };
+#               the first one is `db`. `switch` is a read-only host path.
+#   tasks       the services that finish: { name, key, placement }, where `key` is `once` or `may_finish`
+#   release     counts the releases; the migration of each creates a file in `data`, which the page of `web` needs
+#   known_runs  the lines that the migration and the task `seed` have written to `data`, one in each run
+#   migrated    the first record after the last run of the migration
 #   volumes     { name, host, is_saved, machine, directory, records, copies }
 #   copies      of a volume, oldest first: { kind, name, machine, records, began, ended }, with the kinds of `risk`
 #   victim      the machine that will be destroyed; the others are the `survivors`
+#   lost        the names of the services that had a container on the victim when it died
 #   has         the traits (Traits.pm), and `episode`, the one that needs a fault before the prediction
 #   disks       by machine: `tight` has space for one more copy of the volumes, and `full` for none
 package Application;
@@ -18,6 +24,8 @@ use List::Util qw(all first uniq);
 use Traits;
 
 my $COMMON_IMAGE = 'journal:1';
+my $HOST_PORT = 18080;
+my $WGET = '/bin/busybox timeout 5 /bin/busybox wget -qO-';
 
 sub other_than {
 	my %is_excluded = map { $_ => 1 } @_;
@@ -33,59 +41,112 @@ sub add_service {
 	return $self->{services}[-1];
 }
 
+sub has_migration {
+	my ($self) = @_;
+	return $self->{has}{'pre-deploy'} || $self->{has}{once};
+}
+
+# Gives the services their host paths and their published port.
+sub bind_services {
+	my ($self) = @_;
+	my ($has, $db, $prefix) = ($self->{has}, $self->{services}[0], "$ENV{WORK}/$self->{name}");
+	my $web = first { $_->{name} eq 'web' } @{ $self->{services} };
+	my @single = grep { $_ && $_->{replicas} == 1 } $db, $web;
+	$db->{switch} = "$prefix.switch" if $has->{'failed-attempt'} || $has->{'failed-migration'};
+	($web // $db)->{switch} //= "$prefix.settings" if $has->{'read-path'};
+	$_->{written_path} = "$prefix.$_->{name}" for grep { $has->{'written-path'} && ($_ == $db || chance 0.3) } @single;
+	pick(@single)->{host_port} = $HOST_PORT if $has->{'published-port'};
+}
+
 # The victim is never m1, which cannot join the cluster again in `ployzctl dev`.
 sub new {
 	my ($class) = @_;
-	my $self = bless { name => 'h' . History::seed(), victim => pick(other_than 'm1'), disks => {}, record => 0 }, $class;
+	my $self = bless { name => 'h' . History::seed(), victim => pick(other_than 'm1'), disks => {}, record => 0,
+		release => 1, tasks => [], known_runs => {} }, $class;
 	my $has = $self->{has} = Traits::of_prediction(History::seed());
 	$self->{episode} = first { $has->{$_} } qw(failed-attempt rewound-disk returning-machine);
 	$self->{survivors} = [ other_than $self->{victim} ];
 	$self->add_service(@$_) for pick_list [ [qw(db data)] ], [ [qw(db data more)] ], [ [qw(db data)], [qw(app more)] ];
 	my $db = $self->{services}[0];
-	if ($has->{dependency} || chance 0.5) {
+	my $needs_db = $has->{dependency} || $self->has_migration;
+	if ($needs_db || chance 0.5) {
 		my $web = $self->add_service('web');
-		@$web{qw(replicas depends_on)} = (pick(1, 1, 2, 3), $has->{dependency} ? ['db'] : undef);
+		@$web{qw(replicas needs_schema depends_on)} = (pick(1, 1, 2, 3), scalar $self->has_migration, $needs_db ? ['db'] : undef);
 	}
 	if ($has->{'image-volume'}) {
 		$self->add_service('cache');
 		$db->{depends_on} = ['cache'];
 	}
-	$db->{switch} = "$ENV{WORK}/$self->{name}.switch" if $has->{'failed-attempt'};
+	push @{ $self->{tasks} }, { name => 'migration', key => 'once' } if $has->{once};
+	push @{ $self->{tasks} }, { name => 'seed', key => 'may_finish' } if $has->{'finished-service'};
+	$self->bind_services;
 	return $self;
+}
+
+# --- the manifest
+
+sub shell_text {
+	return "[/bin/busybox, sh, -c, '" . join(' && ', @_) . "']";
+}
+
+# The command of `migration` or `seed`. It records its run first, and fails if the `switch` of `db` has the file `fail`.
+sub run_text {
+	my ($self, $name) = @_;
+	return shell_text "$WGET http://db:8080/append/$name-`/bin/busybox cat /proc/sys/kernel/random/uuid`/data/runs",
+		"! $WGET http://db:8080/file/switch/fail", "$WGET http://db:8080/append/done/data/$name-$self->{release}";
 }
 
 # A service exits at its start if a dependency does not answer, or if its directory `switch` has the file `off`.
 # `cache` writes a file, because an empty VOLUME is no loss.
 sub command_text {
-	my ($service) = @_;
-	my @first = map { "/bin/busybox timeout 5 /bin/busybox wget -qO- http://$_:8080/health" } @{ $service->{depends_on} // [] };
+	my ($self, $service) = @_;
+	my @server = ('/bin/testsvc', $service->{needs_schema} ? "--requires=db:8080/file/data/migration-$self->{release}" : ());
+	my @first = map { "$WGET http://$_:8080/health" } @{ $service->{depends_on} // [] };
 	push @first, 'test ! -e /switch/off' if $service->{switch};
 	push @first, 'echo entry >/cache/entry' if $service->{name} eq 'cache';
-	return @first ? "[/bin/busybox, sh, -c, '" . join(' && ', @first, 'exec /bin/testsvc') . "']" : '[/bin/testsvc]';
+	return @first ? shell_text(@first, "exec @server") : '[/bin/testsvc]';
+}
+
+sub block_text {
+	my ($service, @keys) = @_;
+	push @keys, 'placement: {machines: [' . join(', ', @{ $service->{placement} }) . ']}' if $service->{placement};
+	return "  $service->{name}:\n", map { "    $_\n" } @keys;
+}
+
+# The probe of `seed` never passes, so a deploy waits for its end.
+sub task_text {
+	my ($self, $task) = @_;
+	return block_text $task, "image: $COMMON_IMAGE", 'pull: never', 'restart: "no"', "$task->{key}: true", 'depends_on: [db]',
+		'command: ' . $self->run_text($task->{name}),
+		$task->{key} eq 'once' ? () : ('ports: {http: {port: 8080}}', 'ready: {http: {port: http, path: /health}, interval: 500ms}');
 }
 
 sub service_text {
-	my ($service) = @_;
+	my ($self, $service) = @_;
+	my @needed = (@{ $service->{depends_on} // [] }, $service->{needs_schema} && $self->{has}{once} ? 'migration' : ());
 	my $mounts = join ', ', (map { "{volume: $_->{name}, target: /$_->{name}}" } @{ $service->{volumes} }),
-		$service->{switch} ? "{bind: $service->{switch}, target: /switch, readonly: true}" : ();
+		$service->{switch} ? "{bind: $service->{switch}, target: /switch, readonly: true}" : (),
+		$service->{written_path} ? "{bind: $service->{written_path}, target: /dumps}" : ();
 	my @keys = (
 		"image: $service->{image}", "replicas: $service->{replicas}", 'pull: never', 'restart: always', 'stop_grace: 1s',
-		'command: ' . command_text($service), 'ports: {http: {port: 8080}}', 'ready: {http: {port: http, path: /health}, interval: 500ms}',
-		"routes: [{http: {port: http, hosts: [$service->{host}]}}]",
+		'command: ' . $self->command_text($service), 'ports: {http: {port: 8080}}',
+		'ready: {http: {port: http, path: /health}, interval: 500ms}', "routes: [{http: {port: http, hosts: [$service->{host}]}}]",
 	);
-	local $" = ', ';
 	push @keys, "mounts: [$mounts]" if $mounts;
-	push @keys, "placement: {machines: [@{ $service->{placement} }]}" if $service->{placement};
-	push @keys, "depends_on: [@{ $service->{depends_on} }]" if $service->{depends_on};
-	return "  $service->{name}:\n", map { "    $_\n" } @keys;
+	push @keys, "publish: [{port: http, host_port: $service->{host_port}, address: 0.0.0.0}]" if $service->{host_port};
+	push @keys, 'depends_on: [' . join(', ', @needed) . ']' if @needed;
+	push @keys, 'pre_deploy: {command: ' . $self->run_text('migration') . '}' if $service->{needs_schema} && $self->{has}{'pre-deploy'};
+	return block_text $service, @keys;
 }
 
 # The model, for the history.
 sub text {
 	my ($self) = @_;
 	my @lines = join ' ', 'traits:', sort keys %{ $self->{has} };
+	push @lines, "the migration has last run before record $self->{migrated}" if $self->{migrated};
 	for my $service (@{ $self->{services} }) {
 		push @lines, join '; ', "$service->{name}: $service->{replicas} of $service->{image}",
+			(map { "$_ $service->{$_}" } grep { $service->{$_} } qw(switch written_path host_port)),
 			map { "$_ @{ $service->{$_} }" } grep { $service->{$_} } qw(placement depends_on);
 		for my $volume (@{ $service->{volumes} }) {
 			push @lines, "  $volume->{name} on $volume->{machine}: [@{ $volume->{records} }]" . ($volume->{is_saved} ? '' : '; backup: false');
@@ -103,18 +164,39 @@ sub request {
 	return HTTP::Tiny->new(timeout => $timeout_s, proxy => undef, http_proxy => undef)->get("http://$url", { peer => gateway_of $gateway });
 }
 
-# Returns { machine, directory, records } for each volume that a running container mounts. The records come from its site.
+# Returns the lines of a file in the volume, from its site.
+sub read_lines {
+	my ($volume, $file) = @_;
+	my $response;
+	my $answers = sub { ($response = request 'm1', "$volume->{host}/file/$volume->{name}/$file", 10)->{headers}{'x-name'} };
+	happens $LIMIT_S, $answers or violation 'service-stays-down', "cannot read volume $volume->{name}: $response->{content}";
+	return [ $response->{success} ? split ' ', $response->{content} : () ];
+}
+
+# Returns `migration` or `seed` for each run since the last call. `db` must run.
+sub new_runs {
+	my ($self) = @_;
+	my @runs = map { s/-.*//r } grep { !$self->{known_runs}{$_}++ } @{ read_lines $self->{volumes}[0], 'runs' };
+	note "these have run: @runs" if @runs;
+	return @runs;
+}
+
+# `runs` are those since the last record.
+sub count_runs {
+	my ($self, @runs) = @_;
+	$self->{migrated} = $self->{record} + 1 if grep { $_ eq 'migration' } @runs;
+}
+
+# Returns { machine, directory, records } for each volume that a running container mounts.
 sub read_volumes {
 	my ($self) = @_;
 	my %found;
 	for my $container (containers $self->{name}) {
 		for my $volume (grep { $container->{mounts}{"/$_->{name}"} } @{ $self->{volumes} }) {
-			my ($name, $response) = $volume->{name};
+			my $name = $volume->{name};
 			violation 'two-writers', "two containers mount volume $name" if $found{$name};
-			my $answers = sub { ($response = request 'm1', "$volume->{host}/file/$name/journal", 10)->{headers}{'x-name'} };
-			happens $LIMIT_S, $answers or violation 'service-stays-down', "cannot read volume $name: $response->{content}";
 			$found{$name} = { machine => $container->{machine}, directory => $container->{mounts}{"/$name"},
-				records => [ $response->{success} ? split ' ', $response->{content} : () ] };
+				records => read_lines($volume, 'journal') };
 		}
 	}
 	return \%found;
@@ -143,6 +225,7 @@ sub append {
 sub write_record {
 	my ($self) = @_;
 	my $volumes = $self->read_volumes;
+	$self->count_runs($self->new_runs);
 	$self->{record}++;
 	for my $volume (@{ $self->{volumes} }) {
 		my $found = $volumes->{ $volume->{name} } or violation 'service-stays-down', "no container mounts volume $volume->{name}";
@@ -182,8 +265,21 @@ sub deploy {
 	my @driver = $self->{has}{btrfs} ? 'driver: btrfs' : ();
 	write_file $file, "namespace: $self->{name}\nvolumes:\n",
 		(map { "  $_->{name}: {" . join(', ', @driver, $_->{is_saved} ? () : 'backup: false') . "}\n" } @{ $self->{volumes} }),
-		"services:\n", map { service_text $_ } @{ $self->{services} };
+		"services:\n", (map { $self->service_text($_) } @{ $self->{services} }), map { $self->task_text($_) } @{ $self->{tasks} };
 	change qw(deploy --yes -f), $file;
+}
+
+# Changes the migration and the seed, so the copies that exist lack their runs.
+sub release {
+	my ($self) = @_;
+	$self->{release}++;
+	$self->deploy;
+}
+
+# Returns the step `release` if it changes anything.
+sub releases {
+	my ($self) = @_;
+	return $self->has_migration || @{ $self->{tasks} } ? 'release' : ();
 }
 
 # With `pull: never`, the target must have the image.
@@ -265,11 +361,21 @@ sub pin {
 
 # --- the history
 
+# No restore follows the release, because a restore may undo a migration.
 sub random_steps {
+	my ($self) = @_;
 	my @steps = map { pick qw(standby standby standby backup backup migrate migrate snapshot down_and_up) } 1 .. pick 2, 3, 3, 4;
 	my ($source) = grep { $steps[$_] =~ /backup|snapshot/ } keys @steps;
 	splice @steps, pick($source + 1 .. @steps), 0, 'restore' if defined $source && chance 0.4;
+	splice @steps, $steps[-1] ne 'restore' && chance(0.35) ? -1 : scalar @steps, 0, $self->releases;
 	return @steps, chance(0.3) ? 'pin' : ();
+}
+
+sub permit_paths {
+	my ($self) = @_;
+	my @paths = map { ($_->{switch} ? "$_->{switch}:ro" : (), $_->{written_path} // ()) } @{ $self->{services} };
+	mkdir $_ or die "cannot create $_: $!\n" for map { s/:ro$//r } @paths;
+	change qw(ns policy), $self->{name}, 'host_paths=' . join ',', @paths if @paths;
 }
 
 # Deploys `db` on this machine, and then allows every machine. An episode begins with all services there; otherwise most
@@ -285,12 +391,10 @@ sub begin {
 		@$cache{qw(placement image)} = ([$victim], import_image 'm1', "$self->{name}-cache", 'VOLUME /cache');
 		change qw(image push), $cache->{image}, map { ('--to', $_) } other_than 'm1';
 	}
-	if ($db->{switch}) {
-		mkdir $db->{switch} or die "cannot create $db->{switch}: $!\n";
-		change qw(ns policy), $self->{name}, "host_paths=$db->{switch}:ro";
-	}
+	$_->{placement} = [ pick $home, members ] for @{ $self->{tasks} };
+	$self->permit_paths;
 	$self->deploy;
-	delete $_->{placement} for $db, @others;
+	delete $_->{placement} for $db, @others, @{ $self->{tasks} };
 	$self->deploy;
 	$self->write_record;
 }
@@ -306,7 +410,7 @@ sub run_steps {
 # The migrations mostly end on the victim.
 sub run_history {
 	my ($self) = @_;
-	my @steps = random_steps;
+	my @steps = $self->random_steps;
 	my @small = $self->may_fill_disks && chance(0.6) ? @{ $self->{survivors} } : ();
 	my $disks = $self->{disks} = { map { $_ => pick qw(tight full) } grep { chance 0.8 } @small };
 	my $homes = $self->{homes} = [ chance(0.9) ? $self->{victim} : pick @{ $self->{survivors} } ];

@@ -50,6 +50,85 @@ sub site_misses {
 	return map { [ 'sites-mispredicted', $_ ] } @misses;
 }
 
+# Whether the service's front page must work. The schema is in `db`.
+sub has_page {
+	my ($service, $sites) = @_;
+	return $sites->{ $service->{name} }{replicas} && (!$service->{needs_schema} || $sites->{db}{replicas});
+}
+
+# `pages` of a site is the number of gateways through which its front page works.
+sub page_misses {
+	my ($app, $sites) = @_;
+	my @running = grep { has_page $_, $sites } @{ $app->{services} };
+	return map { [ 'page-fails', "the page of $_->{name} works through only $sites->{ $_->{name} }{pages} gateways" ] }
+		grep { $sites->{ $_->{name} }{pages} != @{ $app->{survivors} } } @running;
+}
+
+# --- migrations
+
+sub announces_migration {
+	my ($app, $loss) = @_;
+	return any { /^\Q$app->{name}\E: .*runs again/ } @{ $loss->{notes} // [] };
+}
+
+# `runs` has `migration` or `seed` for each run during the failover. page_misses() finds a migration that is missing.
+sub run_misses {
+	my ($app, $loss, $found, @runs) = @_;
+	my $count = grep { $_ eq 'migration' } @runs;
+	my $is_due = $app->{migrated} && any { !grep { $_ == $app->{migrated} } @{ $_->{records} } } values %$found;
+	my @misses;
+	push @misses, [ 'migration-mispredicted', "the migration has run $count times, unlike in the notes" ]
+		if $count xor announces_migration $app, $loss;
+	push @misses, [ 'needless-run', 'the migration has run, although every volume has its last run' ] if $count && !$is_due;
+	push @misses, [ 'needless-run', "the migration has run $count times" ] if $count > 1;
+	push @misses, [ 'needless-run', 'the seed has run again' ] if @runs > $count;
+	return @misses;
+}
+
+# --- host paths and published ports
+
+# Returns the words of the command with --leave-paths that the answer gives for `db` or its volumes, if any.
+sub leave_paths_step {
+	my ($app, $loss) = @_;
+	my $db = $app->{services}[0];
+	my @rows = grep { defined } service_row($app, $loss, $db), map { volume_row $app, $loss, $_ } @{ $db->{volumes} };
+	my @reasons = map { ($_->{reason} // (), @{ $_->{refused} // [] }) } @rows;
+	return split ' ', ("@reasons" =~ /`ployzctl (failover \S+ --leave-paths)`/)[0] // '';
+}
+
+# Only --leave-paths moves a service that can write to a host path, and only with a volume.
+sub path_misses {
+	my ($app, $loss, $sites, $leaves_paths) = @_;
+	my @misses;
+	for my $service (grep { $_->{written_path} && $app->{lost}{ $_->{name} } } @{ $app->{services} }) {
+		push @misses, "the host path of $service->{name} is not named as lost"
+			if !any { /^host path \Q$service->{written_path}\E / } @{ $loss->{uncopied} // [] };
+		push @misses, "$service->{name} has left its host path without consent"
+			if $sites->{ $service->{name} }{replicas} && !($leaves_paths && @{ $service->{volumes} });
+	}
+	return map { [ 'path-left-silently', $_ ] } @misses;
+}
+
+sub port_miss {
+	my ($app, $loss, $outcome, $service) = @_;
+	my ($name, $port) = @$service{qw(name host_port)};
+	my $machine = $outcome->{after}{$name}{port} or return [ 'page-fails', "port $port of $name answers on no machine" ];
+	return if $outcome->{before}{$name}{replicas};
+	my $row = service_row $app, $loss, $service;
+	return [ 'port-not-named', "the answer does not move port $port to $machine" ]
+		if !any { $_->{port} == $port && "@{ $_->{to} // [] }" eq $machine } @{ $row->{ports} // [] };
+	return if $outcome->{output} =~ /\b$port\b.*\b$machine\b/;
+	return [ 'port-not-named', "the failover does not name port $port with $machine" ];
+}
+
+# `outcome` has the `output` of the failover, and the sites `before` and `after` it. `port` of a site is the machine on
+# which its published port answers.
+sub port_misses {
+	my ($app, $loss, $outcome) = @_;
+	return map { port_miss $app, $loss, $outcome, $_ }
+		grep { $_->{host_port} && $outcome->{after}{ $_->{name} }{replicas} } @{ $app->{services} };
+}
+
 # --- the command
 
 # `failover` is the only command, and is omitted only if it has nothing to do.
@@ -60,24 +139,26 @@ sub command_misses {
 	return $printed eq $wanted ? () : [ 'commands-mispredicted', "the commands are [$printed] in place of [$wanted]" ];
 }
 
-# One deploy brings everything back. A second one restarts the surviving replicas whose dependency has moved.
+# One deploy brings everything back. A second one restarts the surviving replicas whose dependency has moved. The slot
+# of a task moves without a new process, so only the answer shows that.
 sub expected_revisions {
-	my ($app, $before, $after) = @_;
+	my ($app, $loss, $before, $after) = @_;
+	my $moves_task = any { ($_->{recovered} // 0) > ($_->{left} // 0) } map { service_row($app, $loss, $_) // () } @{ $app->{tasks} // [] };
 	my %has_returned = map { $_ => 1 } grep { $after->{$_}{replicas} > $before->{$_}{replicas} } keys %$after;
 	my @needed = map { @{ $_->{depends_on} // [] } } grep { $before->{ $_->{name} }{replicas} } @{ $app->{services} };
-	return 0 if !%has_returned;
+	return 0 if !%has_returned && !$moves_task;
 	return (any { $has_returned{$_} } @needed) ? 2 : 1;
 }
 
-# `outcome` has the exit `code` of the failover, the number of its `revisions`, and the sites `before` and `after` it.
-# It uses the observed volumes in place of the answer.
+# `outcome` has the exit `code` of the failover, the number of its `revisions`, the sites `before` and `after` it, and
+# `is_unmigrated` if its migration has failed. It uses the observed volumes in place of the answer.
 sub outcome_misses {
-	my ($app, $outcome, $found) = @_;
+	my ($app, $loss, $outcome, $found) = @_;
 	my ($before, $after) = @$outcome{qw(before after)};
 	my $is_back = (all { $after->{ $_->{name} }{replicas} >= $_->{replicas} } @{ $app->{services} }) &&
 		all { $found->{ $_->{name} } } @{ $app->{volumes} };
-	my $code = $is_back ? 0 : 6;
-	my $revisions = expected_revisions $app, $before, $after;
+	my $code = $is_back && !$outcome->{is_unmigrated} ? 0 : 6;
+	my $revisions = expected_revisions $app, $loss, $before, $after;
 	my @misses;
 	push @misses, [ 'wrong-exit-code', "the failover ends with $outcome->{code} in place of $code" ] if $outcome->{code} != $code;
 	push @misses, [ 'wrong-revisions', "the failover makes $outcome->{revisions} revisions in place of $revisions" ]
@@ -192,7 +273,8 @@ sub better_recoveries {
 		my $runs = $sites->{ $service->{name} }{replicas};
 		if (@{ $service->{volumes} }) {
 			push @misses, map { [ 'newer-copy-exists', $_ ] } better_machine $app, $service, $runs, $found;
-		} elsif (!$runs && permitted($app, $service) && all { $sites->{$_}{replicas} } @{ $service->{depends_on} // [] }) {
+		} elsif (!$runs && !$service->{written_path} && permitted($app, $service) &&
+			all { $sites->{$_}{replicas} } @{ $service->{depends_on} // [] }) {
 			push @misses, [ 'service-stays-down', "$service->{name} has no volume, and could run on another machine" ];
 		}
 	}

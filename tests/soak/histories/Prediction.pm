@@ -22,20 +22,35 @@ sub report {
 	violation $misses[0][0], join '; ', map { $_->[1] } @misses;
 }
 
-# Returns the loss, with the names of the machines in place of their ids.
-sub predict {
-	my ($app) = @_;
+# Runs `risk` or a dry run, which may exit with up to `code_max`. Returns the loss, with the names of the machines in place
+# of their ids.
+sub ask {
+	my ($app, $code_max, @words) = @_;
 	my $file = "$ENV{WORK}/$app->{name}.risk.json";
 	unlink $file;
 	note 'the model', $app->text;
-	my $command = Command->ployzctl({ through => pick(machines_up), stdout => $file }, 'risk', $app->{victim}, '--json')->await->show;
-	report [ 'command-fails', "`$command->{text}` ends with $command->{code}: " . read_file $file ] if $command->{code};
+	my $command = Command->ployzctl({ through => pick(machines_up), stdout => $file }, @words, '--json')->await->show;
+	report [ 'command-fails', "`$command->{text}` ends with $command->{code}: " . read_file $file ] if $command->{code} > $code_max;
 	my $answer = read_file $file;
 	note 'the prediction', $answer =~ s/(?=\{"namespace"|"(?:volumes|uncopied|commands|problems)")/\n/gr;
-	my $loss = decode_json($answer)->{losses}[0];
+	my $loss = decode_json $answer;
+	$loss = $loss->{losses}[0] if $loss->{losses};
 	$_->{to} &&= machine_name $_->{to} for @{ $loss->{volumes} // [] };
+	$_->{to} &&= [ map { machine_name $_ } @{ $_->{to} } ] for map { @{ $_->{ports} // [] } } @{ $loss->{services} // [] };
+	return $loss;
+}
+
+sub predict {
+	my ($app) = @_;
+	my $loss = ask $app, 0, 'risk', $app->{victim};
 	report Forecast::command_misses($app, $loss);
 	return $loss;
+}
+
+# Notes which services have a container on the victim. It must be up.
+sub locate_services {
+	my ($app) = @_;
+	$app->{lost} = { map { $_->{service} => 1 } grep { $_->{machine} eq $app->{victim} } containers $app->{name} };
 }
 
 # A gateway holds the requests for a site without an instance, so these get little time.
@@ -45,8 +60,10 @@ sub observe_sites {
 	my %sites;
 	for my $service (@{ $app->{services} }) {
 		my $replicas = grep { $_->{service} eq $service->{name} } @containers;
-		my $answers = grep { Application::request($_, "$service->{host}/", $replicas ? 2 : 0.2)->{success} } machines_up;
-		$sites{ $service->{name} } = { replicas => $replicas, answers => $answers };
+		my $answers = grep { Application::request($_, "$service->{host}/health", $replicas ? 2 : 0.2)->{success} } machines_up;
+		my $port = $service->{host_port} &&
+			first { Application::request($_, "$service->{host}:$service->{host_port}/health", 2)->{success} } machines_up;
+		$sites{ $service->{name} } = { replicas => $replicas, answers => $answers, port => $port };
 	}
 	return \%sites;
 }
@@ -58,6 +75,18 @@ sub judge_sites {
 	note "replicas $moment: " . join ', ', map { "$_ $sites->{$_}{replicas}" } sort keys %$sites;
 	report @misses;
 	return $sites;
+}
+
+# The command has waited for the pages, so each gateway gets only one request for each.
+sub judge_pages {
+	my ($app, $sites) = @_;
+	for my $service (grep { Forecast::has_page($_, $sites) } @{ $app->{services} }) {
+		my @responses = map { Application::request($_, "$service->{host}/", 10) } machines_up;
+		$sites->{ $service->{name} }{pages} = grep { $_->{success} } @responses;
+		note "the page of $service->{name} answers @{[ map { $_->{status} } @responses ]}",
+			join '', map { $_->{content} } grep { !$_->{success} } @responses;
+	}
+	report Forecast::page_misses($app, $sites);
 }
 
 sub judge_changes {
@@ -80,32 +109,78 @@ sub fail_over {
 	return Command->ployzctl({ through => pick(machines_up), terminal => 1 }, 'failover', @_)->agree->count;
 }
 
-# Runs the command once, also if it has nothing to do. `revision` is the one before it. Returns the volumes.
-sub judge_failover {
-	my ($app, $loss, $revision) = @_;
-	my %outcome = (before => judge_sites $app, $loss, 'left');
-	$outcome{code} = fail_over($loss->{machines}[0])->{code};
-	$outcome{after} = judge_sites $app, $loss, 'recovered';
-	$outcome{revisions} = revision($app) - $revision;
-	my $found = $app->read_volumes;
-	note "volume $_ has [@{ $found->{$_}{records} }] on $found->{$_}{machine}" for sort keys %$found;
-	report Forecast::record_misses($app, $loss, $found), Forecast::better_recoveries($app, $outcome{after}, $found),
-		Forecast::outcome_misses($app, \%outcome, $found);
-	return $found;
+sub require_step {
+	my ($command, @words) = @_;
+	report [ 'no-next-step', "`$command->{text}` does not print `ployzctl @words`" ] if !any { "@$_" eq "@words" } $command->next_steps;
 }
 
-sub lose_victim {
-	my ($app) = @_;
-	destroy_machine $app->{victim};
-	await_silence $app->{victim};
+# Follows the step that the failover has printed for its failed migration.
+sub repeat_migration {
+	my ($app, $failover) = @_;
+	my @step = ('restart', $app->{has}{once} ? "$app->{name}/migration" : ("$app->{name}/web", '--pre-deploy'));
+	require_step $failover, @step;
+	Application::change({ terminal => 1 }, @step);
+	report [ 'next-step-fails', "`ployzctl @step` does not run the migration" ] if !any { $_ eq 'migration' } $app->new_runs;
+	tally 'recovery with a failed migration';
 }
-
-# --- episodes
 
 sub continue_with {
 	my ($app, $found) = @_;
 	%$_ = (%$_, %{ $found->{ $_->{name} } // {} }) for @{ $app->{volumes} };
 }
+
+# Runs one failover with these arguments, also if it has nothing to do. `revision` is the one before it. Returns the
+# command, the sites and the volumes.
+sub judge_command {
+	my ($app, $loss, $revision, @arguments) = @_;
+	my $failure = $app->{has}{'failed-migration'} && "$app->{services}[0]{switch}/fail";
+	my %outcome = (before => judge_sites $app, $loss, 'left');
+	write_file $failure if $failure;
+	my $command = fail_over @arguments;
+	unlink $failure if $failure;
+	@outcome{qw(code output)} = ($command->{code}, $command->output);
+	$outcome{after} = judge_sites $app, $loss, 'recovered';
+	$outcome{revisions} = revision($app) - $revision;
+	my $found = $app->read_volumes;
+	note "volume $_ has [@{ $found->{$_}{records} }] on $found->{$_}{machine}" for sort keys %$found;
+	my @runs = $found->{data} ? $app->new_runs : ();
+	$outcome{is_unmigrated} = $failure && @runs;
+	report Forecast::record_misses($app, $loss, $found), Forecast::outcome_misses($app, $loss, \%outcome, $found),
+		Forecast::path_misses($app, $loss, $outcome{after}, @arguments > 1), Forecast::port_misses($app, $loss, \%outcome),
+		$found->{data} ? Forecast::run_misses($app, $loss, $found, @runs) : ();
+	tally 'recovery with a repeated migration' if @runs;
+	tally 'recovery with a moved port' if any { $outcome{after}{$_}{port} && !$outcome{before}{$_}{port} } keys %{ $outcome{after} };
+	$app->count_runs(@runs);
+	repeat_migration $app, $command if $outcome{is_unmigrated};
+	judge_pages $app, $outcome{after};
+	return ($command, $outcome{after}, $found);
+}
+
+# Runs the command of `risk`, and then the one with --leave-paths if both print it. Returns the volumes.
+sub judge_failover {
+	my ($app, $loss, $revision) = @_;
+	my ($command, $sites, $found) = judge_command $app, $loss, $revision, $loss->{machines}[0];
+	if (my ($verb, @arguments) = map { $_ eq $loss->{machines}[0] ? $app->{victim} : $_ } Forecast::leave_paths_step($app, $loss)) {
+		require_step $command, $verb, @arguments;
+		local $app->{volumes} = [ map { +{ %$_ } } @{ $app->{volumes} } ];
+		continue_with $app, $found;
+		$loss = ask $app, 1, $verb, @arguments, '--dry-run';
+		($command, $sites, $found) = judge_command $app, $loss, revision($app), @arguments;
+		report [ 'next-step-fails', "db stays down after `$command->{text}`" ] if !$sites->{db}{replicas};
+		tally 'recovery with --leave-paths';
+	}
+	report Forecast::better_recoveries($app, $sites, $found);
+	return $found;
+}
+
+sub lose_victim {
+	my ($app) = @_;
+	locate_services $app;
+	destroy_machine $app->{victim};
+	await_silence $app->{victim};
+}
+
+# --- episodes
 
 # Adds the copies that an attempt has left to the model. They have the age of their data.
 sub add_leftovers {
@@ -124,10 +199,11 @@ sub failed_attempt {
 	$app->standby_on(pick @{ $app->{survivors} });
 	$app->write_record;
 	$app->run_steps('backup') if chance 0.8;
+	$app->run_steps($app->releases);
 	lose_victim $app;
 	my %existed = map { %{ journals $_, $app->{name}, '' } } machines_up;
 	write_file "$db->{switch}/off";
-	my $command = fail_over $app->{victim}, '--no-backup';
+	my $command = fail_over $app->{victim}, '--no-backup', $db->{written_path} ? '--leave-paths' : ();
 	report [ 'wrong-exit-code', "the failover ends with $command->{code}, although db cannot start" ] if $command->{code} != 6;
 	unlink "$db->{switch}/off";
 	add_leftovers $app, $_, \%existed for @{ $db->{volumes} };
@@ -143,7 +219,7 @@ sub rewound_disk {
 	my ($app) = @_;
 	$app->begin($app->{victim});
 	Rewind::run($app);
-	$app->run_steps(pick_list [], [], ['standby'], ['backup']);
+	$app->run_steps(pick_list([], [], ['standby'], ['backup']), $app->releases);
 }
 
 # Another failover comes first, and its machine returns with the writes that it has discarded.
@@ -153,11 +229,13 @@ sub returning_machine {
 	$app->begin($away);
 	$app->run_steps('backup') if chance 0.3;
 	$app->standby_on($away eq $app->{victim} ? 'm1' : $app->{victim});
+	$app->release if $app->releases;
 	my $began = time;
 	$app->write_record;
 	{
 		local @$app{qw(victim survivors)} = ($away, [ Application::other_than($away) ]);
 		my ($loss, $revision) = (predict($app), revision $app);
+		locate_services $app;
 		break_machine $away, 'kill';
 		my %left = (kind => 'old-copy', machine => $away, began => $began, ended => time);
 		await_silence $away;

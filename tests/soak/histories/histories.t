@@ -24,7 +24,7 @@ MINUTES=${MINUTES:-10}
 PREDICTIONS=${PREDICTIONS:-0}
 [ "$PREDICTIONS" = 0 ] || export PATTERNS="${PATTERNS:-prediction}"
 SEED=${SEED:-$(($(date +%s) % 100000 * 1000))}
-# The rounds append a line for each `pattern`, `op`, `refused`, `violation`, `prediction`, `trait` and predicted `copy`.
+# The rounds append a line for each `pattern`, `op`, `refused`, `violation`, `prediction`, `trait`, `recovery` and predicted `copy`.
 TALLY=$work/tally
 : >"$TALLY"
 export TALLY
@@ -75,7 +75,7 @@ else
 fi
 
 ops=$(count op) refused=$(count refused) violations=$(count violation)
-sed -n 's/^copy /predicted copy: /p; s/^trait /predictions with: /p; s/^violation \([^:]*\).*/\1/p' "$TALLY" | sort | uniq -c
+sed -n 's/^copy /predicted copy: /p; s/^trait /predictions with: /p; /^recovery /p; s/^violation \([^:]*\).*/\1/p' "$TALLY" | sort | uniq -c
 [ $((refused * 3)) -le "$ops" ] || echo 'histories: more than a third of the operations were refused'
 [ "$violations" -eq 0 ] && [ "$ops" -gt 0 ] && [ $((refused * 3)) -le "$ops" ]
 tap_result $? 'the histories have no violation'
