@@ -557,10 +557,22 @@ static void ask_stop(struct control *control, engine_fn fn)
 
 	control->process = PROCESS_UNKNOWN;
 	control->hangs = false;
+	control->in_grace = seconds > 0;
 	/* Podman may report the stop only after the run has been judged. */
 	control->signalled |= control->fact->job;
 	engine_ask(control->agentd->engine, "POST", path, NULL,
 		   ENGINE_USEC + (uint64_t)seconds * 1000000, fn, control, &control->request);
+}
+
+void control_end_grace(struct control *control)
+{
+	_cleanup_free_ char *path = NULL;
+
+	control->retirement.until_usec = 0;
+	if (!control->in_grace || !control->container)
+		return;
+	path = xasprintf("/containers/%s/kill", control->container);
+	engine_ask_detached(control->agentd->engine, "POST", path, ENGINE_USEC);
 }
 
 static void on_halted(const struct engine_answer *answer, void *userdata)
@@ -568,6 +580,7 @@ static void on_halted(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 
 	control->request = NULL;
+	control->in_grace = false;
 	deferred_schedule(control->agentd->changed);
 	if (is_unanswered(answer)) {
 		control->halt_wanted = true;
@@ -647,7 +660,7 @@ static void on_stopped(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 
 	control->request = NULL;
-	control->ending = false;
+	control->ending = control->in_grace = false;
 	deferred_schedule(control->agentd->changed);
 	if (is_unanswered(answer))
 		return;

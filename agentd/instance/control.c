@@ -620,8 +620,11 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	/* Only a resume cancels the pending stop of a failed instance's process. */
 	if (event == EVENT_RESUME && !control_is_barred(control))
 		control->halt_wanted = false;
-	if (grace_ms >= 0)
+	/* A shortened grace period does not apply to the next stop of a resumed instance. */
+	if (grace_ms >= 0 || event == EVENT_RESUME)
 		control->grace_ms = grace_ms;
+	if (grace_ms == 0 && (event == EVENT_STOP || event == EVENT_REMOVE))
+		control_end_grace(control);
 	return control_event(control, event, NULL);
 }
 

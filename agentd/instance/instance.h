@@ -136,6 +136,7 @@ struct control {
 	enum want want;
 	int64_t grace_ms;
 	bool ending;	       /* a stop or removal request is pending */
+	bool in_grace;	       /* `request` is a stop that gives the process time to exit */
 	bool ended;	       /* the engine last reported the process as not running */
 	bool start_wanted;     /* a start is due but has not completed */
 	bool halt_wanted;      /* the instance failed, but its process may still be running */
@@ -253,6 +254,8 @@ bool control_bar_start(struct control *control);
 void control_ask_start(struct control *control, engine_fn fn);
 void control_halt(struct control *control);
 bool control_end(struct control *control);
+/* Kills the process if its stop has begun with a grace period. */
+void control_end_grace(struct control *control);
 /* Enables automatic restarts of an instance that has become ready. */
 void control_allow_restarts(struct control *control);
 /* Like excerpt_read(), but the summary is the reference to a quote. */

@@ -1,7 +1,8 @@
 /* The `await` phase: waits for the replaced instances that are still stopping, if their volume
- * moves or is restored, so that the pause does not include that wait. */
+ * moves, so that the pause does not include that wait. A restore ends them in PHASE_SEAL. */
 #include "leased/phases/phases.h"
 
+#include "leased/rollout/restoring.h"
 #include "lib/model/rules/mounts.h"
 
 enum phase_result phase_await_poll(struct rollout *r)
@@ -36,6 +37,8 @@ static const char *moved_volume(const struct rollout *r, const struct leftover *
 
 enum phase_result phase_await_start(struct rollout *r)
 {
+	if (restoring_applies(r))
+		return PHASE_DONE;
 	r->removal = removal_new(r);
 	for (size_t i = 0; r->manifest && r->n_moves && i < r->n_leftovers; i++) {
 		const struct leftover *left = &r->leftovers[i];

@@ -1,20 +1,52 @@
-/* The `seal` phase: drains and stops the instances that mount a copy which is replaced, and then
- * has the volume's machine promise that nothing runs on it while the deploy is open. */
+/* The `seal` phase: drains and stops the instances that mount a copy which is replaced, or in a
+ * restore all old ones. It then has the volume's machine promise that nothing runs on that copy
+ * while the deploy is open. */
 #include "leased/phases/phases.h"
+
+#include "leased/rollout/restoring.h"
+
+static void remove_leftovers(struct rollout *r, const struct participant *p)
+{
+	const struct agent_listed *listed = p->listed ? p->list.answer : NULL;
+
+	for (size_t i = 0; listed && i < listed->n_instances; i++) {
+		const struct instance *left = &listed->instances[i];
+
+		if (!restoring_removes(r, left))
+			continue;
+		rollout_note(r,
+			     "removing %s on machine %s first, because it could write to the "
+			     "restored data",
+			     left->id, p->machine);
+		if (!r->removal)
+			r->removal = removal_new(r);
+		removal_add(r->removal, p->machine, left->id, DEFAULT_GRACE_USEC, 0);
+	}
+}
 
 static bool pauses_clients(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (ordering_pauses(r->candidates[i]) &&
-		    moves_concern(r, r->candidates[i]->service))
+		    restoring_stops_before_seal(r, r->candidates[i]))
 			return true;
 	return false;
 }
 
+/* Stops the instances that no client waits for, so that the pause does not include their stop. */
+static enum phase_result stop_quiet(struct rollout *r)
+{
+	const enum phase_result left = r->removal ? phase_await_poll(r) : PHASE_DONE;
+	enum phase_result quiet = PHASE_DONE;
+
+	if (left != PHASE_FAILED && left != PHASE_LOST && pauses_clients(r))
+		quiet = candidates_stop_quiet(r, true);
+	return quiet == PHASE_DONE ? left : quiet;
+}
+
 static enum phase_result stop_all(struct rollout *r)
 {
-	const enum phase_result quiet =
-		pauses_clients(r) ? candidates_stop_quiet(r, true) : PHASE_DONE;
+	const enum phase_result quiet = stop_quiet(r);
 	bool all = true;
 
 	if (quiet != PHASE_DONE) {
@@ -24,7 +56,7 @@ static enum phase_result stop_all(struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		enum phase_result result = PHASE_DONE;
 
-		if (moves_concern(r, r->candidates[i]->service))
+		if (restoring_stops_before_seal(r, r->candidates[i]))
 			result = candidate_stop_old(r, r->candidates[i]);
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;
@@ -55,6 +87,8 @@ enum phase_result phase_seal_start(struct rollout *r)
 	if (!r->n_moves)
 		return PHASE_DONE;
 	ordering_prepare(r);
+	for (size_t i = 0; i < r->n_participants; i++)
+		remove_leftovers(r, r->participants[i]);
 	return phase_seal_poll(r);
 }
 

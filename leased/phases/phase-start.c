@@ -53,7 +53,8 @@ enum phase_result phase_start_start(struct rollout *r)
 	phase_manifest_ahead(r);
 	ordering_prepare(r);
 	for (size_t i = 0; i < r->n_leftovers; i++)
-		if (!strv_contains(r->plan->finishing, r->leftovers[i].instance))
+		if (!strv_contains(r->plan->finishing, r->leftovers[i].instance) &&
+		    !pairs_get(&r->swept, r->leftovers[i].instance))
 			remove_writer(r, &r->leftovers[i]);
 	return phase_start_poll(r);
 }

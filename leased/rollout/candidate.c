@@ -5,6 +5,7 @@
  * restarted. */
 #include "leased/rollout/rollout.h"
 
+#include "leased/rollout/restoring.h"
 #include "lib/model/rules/hostname.h"
 #include "lib/model/rules/mounts.h"
 #include "lib/model/rules/older-reasons.h"
@@ -115,9 +116,23 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_START, c->slot->machine, &request, AGENT_USEC);
 }
 
+/* A resume carries the whole grace period, because an older agentd would keep the shortened one. */
+static int64_t old_grace_ms(const struct rollout *r, const struct candidate *c,
+			    enum subject_id subject)
+{
+	uint64_t usec = rollout_grace(r, c->slot->service);
+
+	if (!restoring_applies(r))
+		return -1;
+	if (subject == SUBJECT_AGENT_STOP)
+		usec = restoring_limit(r, usec, r->now_usec - c->old_usec);
+	return (int64_t)(usec / 1000);
+}
+
 void candidate_ask_old(struct rollout *r, struct candidate *c, enum subject_id subject)
 {
-	struct agent_ref ref = { .instance = c->slot->old, .grace_ms = -1 };
+	struct agent_ref ref = { .instance = c->slot->old,
+				 .grace_ms = old_grace_ms(r, c, subject) };
 
 	rollout_command(r, &ref.command);
 	c->repoll = false;
@@ -350,7 +365,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 		if (!answer->instance || answer->instance->state == INSTANCE_STOPPED ||
 		    answer->instance->state == INSTANCE_GONE ||
 		    answer->instance->state == INSTANCE_FAILED) {
-			if (!c->service || c->awaited || moves_concern(r, c->service))
+			if (!c->service || c->awaited || restoring_stops_before_seal(r, c))
 				c->state = CANDIDATE_STOPPED;
 			else if (!rollout_is_stopped(r, "candidate"))
 				enter_starting(r, c);
@@ -378,7 +393,8 @@ static void begin_draining(struct rollout *r, struct candidate *c, int64_t facts
 		.facts = facts,
 	};
 
-	c->draining = draining_new(r, instances, &wanted, rollout_grace(r, c->slot->service));
+	c->draining = draining_new(r, instances, &wanted,
+				   restoring_limit(r, rollout_grace(r, c->slot->service), 0));
 	draining_limit(c->draining, c->slot->service);
 }
 
@@ -444,7 +460,7 @@ enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
 
 static bool stops_early(const struct rollout *r, const struct candidate *c, bool moved)
 {
-	return (c->quiet || c->slow) && (moved ? moves_concern(r, c->service) : c->late);
+	return (c->quiet || c->slow) && (moved ? restoring_stops_before_seal(r, c) : c->late);
 }
 
 /* A slow service may be the database that a worker needs to finish its task. */

@@ -2,6 +2,8 @@
  * agentd.remove until the instance is gone. */
 #include "leased/rollout/rollout.h"
 
+#include "leased/rollout/restoring.h"
+
 /* Most workers are idle, and stop at once. */
 #define RETIRE_USEC (5 * 1000000ULL)
 #define STOP_GRACE_MAX_USEC (86400 * 1000000ULL)
@@ -139,13 +141,21 @@ static void begin(struct removal *removal)
 		removal->draining = draining_new(r, instances, &wanted, drain);
 }
 
+static int64_t grace_ms(const struct rollout *r, const struct removed *item)
+{
+	const uint64_t elapsed_usec = item->asked_usec ? r->now_usec - item->asked_usec : 0;
+
+	if (r->phase == PHASE_SEAL)
+		return (int64_t)(restoring_limit(r, item->grace_usec, elapsed_usec) / 1000);
+	return item->grace_usec == UINT64_MAX ? -1 : (int64_t)(item->grace_usec / 1000);
+}
+
 static void ask(struct removal *removal, struct removed *item)
 {
 	struct rollout *r = removal->rollout;
 	struct agent_ref ref = {
 		.instance = item->instance,
-		.grace_ms =
-			item->grace_usec == UINT64_MAX ? -1 : (int64_t)(item->grace_usec / 1000),
+		.grace_ms = grace_ms(r, item),
 		.after_run = !r->manifest || !r->plan ||
 			     strv_contains(r->plan->finishing, item->instance),
 		.retire = item->may_retire,

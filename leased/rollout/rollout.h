@@ -269,8 +269,8 @@ void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
 /* Drains and stops the old instance, if there is one, without starting the candidate. */
 enum phase_result candidate_stop_old(struct rollout *rollout, struct candidate *candidate);
-/* Stops the old instances of the quiet and the slow candidates; with `moved`, only those that a
- * move concerns, and otherwise only the late ones. */
+/* Stops the old instances of the quiet and the slow candidates; with `moved`, only those that
+ * stop before the seal, and otherwise only the late ones. */
 enum phase_result candidates_stop_quiet(struct rollout *rollout, bool moved);
 /* Notes whether the new instance has finished, and warns of an accepted failure. */
 void candidate_take_finish(struct rollout *r, struct candidate *c, const struct instance *instance);

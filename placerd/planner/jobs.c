@@ -3,6 +3,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/model/rules/mounts.h"
+#include "lib/model/rules/restoring.h"
 
 static struct plan_slot *row_on(const struct plan *plan, const char *service, const char *machine)
 {
@@ -50,6 +51,8 @@ static const char *why_stopped(const struct planning *planning, const struct hos
 		return "the job is restarted";
 	if (loses_volume(placing, old))
 		return "its volume gets a new copy or another writer";
+	if (plan_is_restoring(planning->plan, planning->input->failover))
+		return "it could write to the restored data";
 	if (old->image_data.count)
 		return "it writes to a VOLUME of its image";
 	/* An older leased would stop the run in the next deploy, without a warning. */

@@ -2,6 +2,7 @@
  * machines. */
 #include "placerd/planner/branch-values.h"
 #include "placerd/planner/reruns.h"
+#include "placerd/planner/old-writers.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/manifest/derived.h"
@@ -317,6 +318,7 @@ static void plan_slots(struct planning *planning)
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);
+	old_writers_plan(planning);
 	jobs_plan(planning);
 	stuck_warn(planning);
 	local_warn_apart(planning);

@@ -119,7 +119,7 @@ static void try_row(const struct row *row)
 	end_world(&again);
 }
 
-static void try_rows(const struct row *rows, size_t count)
+static inline void try_rows(const struct row *rows, size_t count)
 {
 	long blocks;
 

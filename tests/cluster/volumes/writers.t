@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 55 s; needs: clients
+# test: long, 95 s; needs: clients
 # Deploys that give an exclusive volume another writer: the writers never overlap, and no deploy meets agentd's check.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -92,4 +92,38 @@ within 120 ctl deploy -f "$work/next.yaml" --yes >"$work/out" 2>&1 </dev/null ||
 has_turns late data 2
 ! grep 'has one writer' "$lab/m1/log/agentd.log" || wrong 'agentd has refused a start'
 case_result 'the writer of a pending clean-up is removed first' "$work/out"
+
+# release WORD WORKER…: the workers write the word to a log, and ignore their stop signal unless it is `good`. They do not
+# mount the volume that is restored. db marks each of its starts in that log.
+release() {
+	word=$1
+	shift
+	common="image: $image, pull: never, restart: always, ready: {running: 1s}"
+	cat <<-END
+	namespace: back
+	volumes: {data: {snapshot: before-deploy}, more: {mode: colocated}}
+	services:
+	  db: {$common, stop_grace: 100ms, mounts: [{volume: data, target: /data}, {volume: more, target: /more}],
+	    command: [/bin/sh, -c, 'echo start >>/more/log; exec busybox sleep 9999']}
+	END
+	for worker; do
+		cat <<-END
+		  ${worker%:*}: {$common, stop_grace: 5m, update: ${worker#*:}-first, mounts: [{volume: more, target: /more}],
+		    command: [/bin/sh, -c, 'trap "[ $word != good ] || exit" TERM; while busybox usleep 50000; do echo $word >>/more/log; done']}
+		END
+	done
+}
+release good replaced:start pausing:stop >"$work/next.yaml" && deploys
+release bad replaced:start pausing:start retiring:start >"$work/next.yaml" && deploys
+release bad replaced:start pausing:start added:start >"$work/next.yaml" && deploys
+began=$(date +%s)
+succeeds rollback back --with-data --to 1 --yes
+[ $(($(date +%s) - began)) -lt 120 ] || wrong 'the rollback waits for a grace period'
+said 'the old instances of .*retiring.* get at most 10 s to stop'
+has_good_writes() {
+	[ "$(tac "$(log_of back more)" | sed '/start/q' | grep -c good)" -ge 20 ]
+}
+within 30 has_good_writes || wrong 'the earlier release does not run'
+! tac "$(log_of back more)" | sed '/start/q' | grep -q bad || wrong 'the later release writes after the restore'
+case_result 'a rollback with data first ends the replaced, removed and retiring instances' "$work/out"
 done_testing
