@@ -127,8 +127,12 @@ static void on_engine_up(struct agentd *agentd)
 static void on_engine_down(struct agentd *agentd)
 {
 	client_wake_all(agentd);
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
-		((struct control *)i->value)->events = EVENTS_MISSED;
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		struct control *control = i->value;
+
+		control->events = EVENTS_MISSED;
+		timer_arm(control->outage, 0);
+	}
 	freezer_engine_lost(agentd->freezer);
 	commands_poll(agentd->commands);
 }

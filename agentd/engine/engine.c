@@ -334,12 +334,16 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 		   &engine->info);
 }
 
+/* Uses a new connection, because dockerd still serves its open ones while it shuts down. */
 static void ask_version(void *userdata)
 {
 	struct engine *engine = userdata;
+	const struct http_options options = { .method = "GET",
+					      .timeout_usec = greeting_usec(engine),
+					      .max = ENGINE_ANSWER_MAX,
+					      .userdata = engine };
 
-	engine_ask(engine, "GET", "/version", NULL, greeting_usec(engine), on_version, engine,
-		   &engine->info);
+	engine_http(engine, "/version", &options, on_version, &engine->info);
 }
 
 static void on_ping(const struct http_answer *answer, void *userdata)

@@ -96,6 +96,11 @@ static void take_miss(struct control *control, const char *why)
 	if (!control->fact->unhealthy) {
 		control->fact->unhealthy = true;
 		facts_touch(control->agentd->facts, control->fact);
+		/* A process that the engine's shutdown stops may close its port long before it
+		 * exits. */
+		if (!engine->up && engine->stops_containers &&
+		    states_service_restarts(control->service, EXIT_KILLED))
+			control_expect_return(control);
 	}
 	if (control->paused || !engine->up || engine->unanswered_polls)
 		prober_reset_failing(control->prober);

@@ -23,6 +23,7 @@ struct control *control_new(struct agentd *agentd, struct instance *fact)
 	control->restart = timer_new(agentd->daemon->loop, on_restart, control);
 	control->quiet = timer_new(agentd->daemon->loop, control_on_quiet, control);
 	control->hold = timer_new(agentd->daemon->loop, control_on_hold, control);
+	control->outage = timer_new(agentd->daemon->loop, control_on_outage, control);
 	if (fact->returning)
 		control_expect_return(control);
 	if (fact->recent_exits)
@@ -57,6 +58,7 @@ void control_free(struct control *control)
 	timer_free(control->restart);
 	timer_free(control->quiet);
 	timer_free(control->hold);
+	timer_free(control->outage);
 	timer_free(control->retirement.poll);
 	service_free(control->service);
 	agent_start_free(control->order);
@@ -355,6 +357,9 @@ static bool apply_running(struct control *control, const struct container_seen *
 		control->started_at ? !streq(control->started_at, seen->started_at) : restarted;
 	enum instance_state state = (enum instance_state)control->fact->state;
 
+	/* An instance that was already unready gets no new reason, which would hold requests. */
+	if (new_process && control->events == EVENTS_MISSED)
+		control_expect_return(control);
 	control->events = EVENTS_SEEN;
 	if (control->fact->finished) {
 		control_set_finished(control, false);
@@ -412,6 +417,13 @@ static void finish(struct control *control, int64_t exit_code)
 				 (long long)exit_code);
 }
 
+/* Whether a restart of the engine has stopped the process. After a crash, dockerd records its own
+ * stop like an operator's, and then does not apply `unless-stopped`. */
+static bool is_engine_stop(const struct control *control)
+{
+	return control->events == EVENTS_MISSED && control->agentd->engine->stops_containers;
+}
+
 static bool apply_ended(struct control *control, const struct container_seen *seen)
 {
 	bool confirmed = control->restart_due && control->confirming;
@@ -431,7 +443,7 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 		finish(control, seen->exit_code);
 		return true;
 	}
-	if (due && (!seen->engine_restarts || (left && may_finish))) {
+	if (due && (!seen->engine_restarts || (left && (may_finish || is_engine_stop(control))))) {
 		control_start(control);
 		return true;
 	}
@@ -544,14 +556,21 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 	container_read(answer->json, control->agentd->config->network, &seen);
 	if (seen.id && seen.instance && streq(seen.instance->id, control->fact->id)) {
 		image_data_read(control->agentd, control->fact, answer->json);
+		control_take_pid(control, answer->json);
 		alive = apply_inspection(control, &seen);
 	}
 	if (alive)
 		control_next(control);
 }
 
+/* Uses a new connection, which dockerd refuses during its shutdown. On an open one, a container
+ * that the shutdown has stopped would look like one that an operator has stopped. */
 uint64_t control_inspect(struct control *control)
 {
+	const struct http_options options = { .method = "GET",
+					      .timeout_usec = ENGINE_USEC,
+					      .max = ENGINE_ANSWER_MAX,
+					      .userdata = control };
 	_cleanup_free_ char *path = NULL;
 
 	if (control_is_busy(control) || !control->container) {
@@ -561,8 +580,7 @@ uint64_t control_inspect(struct control *control)
 	control->inspect_again = false;
 	control->inspections++;
 	path = xasprintf("/containers/%s/json", control->container);
-	engine_ask(control->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, control,
-		   &control->request);
+	engine_http(control->agentd->engine, path, &options, on_inspected, &control->request);
 	return control->inspections;
 }
 

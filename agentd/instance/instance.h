@@ -201,6 +201,8 @@ struct control {
 	struct port_checks *expected; /* this field and the next: as in its start request */
 	bool may_fail;
 	struct retirement retirement;
+	pid_t pid;	      /* of its process at the last inspection; 0: unknown */
+	struct timer *outage; /* polls that process while the engine is unreachable */
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */
@@ -304,6 +306,11 @@ bool control_is_finishing(const struct control *control, int64_t exit_code);
 /* Schedules the inspection that decides whether the instance has finished. */
 void control_confirm_exit(struct control *control);
 void control_set_finished(struct control *control, bool finished);
+
+/* --- control-outage.c: an exit while the engine is unreachable */
+void control_take_pid(struct control *control, const json_t *inspection);
+/* The function of the timer `outage`. Makes the instance unready if its process has ended. */
+void control_on_outage(void *userdata);
 
 /* --- control-retire.c: a replaced instance that takes long to stop */
 /* Marks the instance, so that its removal continues after a restart of agentd or the machine. */

@@ -19,11 +19,14 @@ struct container {
 static struct {
 	struct container *containers; /* in the order of creation */
 	char **volumes;
-	struct strbuf asked; /* every request except listings, one per line */
-	const char *hold;    /* requests that contain this are not answered … */
-	const char *refuse;  /* … are refused with a reason … */
-	const char *refusal; /* … which is this one */
-	bool away;	     /* every request is aborted */
+	struct strbuf asked;  /* every request except listings, one per line */
+	const char *hold;     /* requests that contain this are not answered … */
+	const char *refuse;   /* … are refused with a reason … */
+	const char *refusal;  /* … which is this one */
+	bool away;	      /* every request is aborted */
+	bool closed;	      /* so is every request on a new connection */
+	pid_t pid;	      /* of every container's process; 0: none */
+	bool no_live_restore; /* reported by /info */
 	bool podman;
 	bool no_update;	     /* this request is not implemented */
 	bool endless_follow; /* a followed log never ends */
@@ -220,10 +223,10 @@ static json_t *inspect(const struct container *c)
 	_cleanup_free_ char *name = xasprintf("/%s", c->name);
 
 	return json_pack(
-		"{s:s, s:s, s:s, s:{s:s, s:b, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o, s:o}",
-		"Id", c->id, "Name", name, "Image", c->image, "State", "Status", c->state,
-		"OOMKilled", c->oom, "ExitCode", (json_int_t)c->exit_code, "StartedAt",
-		c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
+		"{s:s, s:s, s:s, s:{s:s, s:i, s:b, s:I, s:s}, s:I, s:{s:{s:s}}, s:{s:O}, s:o, s:o}",
+		"Id", c->id, "Name", name, "Image", c->image, "State", "Status", c->state, "Pid",
+		(int)engine.pid, "OOMKilled", c->oom, "ExitCode", (json_int_t)c->exit_code,
+		"StartedAt", c->started_at ? c->started_at : "0001-01-01T00:00:00Z", "RestartCount",
 		(json_int_t)c->restarts, "HostConfig", "RestartPolicy", "Name", c->policy, "Config",
 		"Labels", c->labels, "NetworkSettings", networks_of(c), "Mounts", mounts_of(c));
 }
@@ -544,9 +547,10 @@ static bool engine_respond(struct http_request *request, const char *path)
 		fake_end(request, 0, 200);
 	else if (str_starts(path, "/info"))
 		respond(request, 200,
-			json_pack("{s:s, s:s, s:I, s:I}", "Architecture", "x86_64", "DockerRootDir",
-				  "/engine", "MemTotal", (json_int_t)1 << 30, "NCPU",
-				  (json_int_t)4));
+			json_pack("{s:s, s:s, s:I, s:I, s:o*}", "Architecture", "x86_64",
+				  "DockerRootDir", "/engine", "MemTotal", (json_int_t)1 << 30,
+				  "NCPU", (json_int_t)4, "LiveRestoreEnabled",
+				  engine.no_live_restore ? json_false() : NULL));
 	else if (str_starts(path, "/networks/create")) {
 		engine.no_network = false;
 		engine.network = NULL;

@@ -257,7 +257,9 @@ static bool engine_answer(void)
 		bool probe = !str_starts(request->url, "http://engine");
 		const char *path = strchr(request->url + strlen("http://engine"), '/');
 
-		if (engine.away && !probe) {
+		if ((engine.away ||
+		     (engine.closed && request->options.fresh && !strstr(what, "/events"))) &&
+		    !probe) {
 			fake_end(request, -ECONNREFUSED, 0);
 			return true;
 		}

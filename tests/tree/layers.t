@@ -66,7 +66,7 @@ END
 # - agentd's `instance/control*.c`, `inheritance.c` and `writers.c`. They are one state machine: a transition sends a
 #   request to the engine, and the answer raises the next event.
 cat >>"$work/table" <<'END'
-cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
+cycle agentd/instance/ control.c control-engine.c control-exit.c control-job.c control-outage.c control-probe.c control-retire.c control-volumes.c inheritance.c writers.c
 cycle meshd/tracker/ batch.c tracker.c
 END
 

@@ -1,6 +1,7 @@
 #!/bin/sh
-# test: long, 341 s; needs: compose
-# A hung replica is restarted, and a busy or sick one is not. Requests wait for a restart, but not for a crash loop.
+# test: long, 380 s; needs: compose
+# A hung replica is restarted, and a busy or sick one is not. Requests wait for a restart, also for one of Docker,
+# but not for a crash loop.
 . tests/cluster/commands/commands.sh
 
 page() { # page PATH [CURL-OPTION…]: prints the status.
@@ -67,5 +68,35 @@ for each in docker podman; do
 	page /block/600000 -m 1 >/dev/null
 	ok 'a deadlock ends after a minute' within 120 shows 'answered nothing for (60 s|1 min)'
 	ployzctl ns rm "$engine" --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+done
+
+# visits HOST: sends two requests a second to the route of the host, and to the tcp route. Prints the statuses.
+visits() {
+	for _ in $(seq 24); do
+		engine=$1 page / &
+		curl -s -o /dev/null -m 40 -w '%{http_code}\n' "http://$(address "$other"):7000/" &
+		sleep 0.5
+	done | sort -u | xargs
+}
+is_settled() {
+	[ "$(ployzctl ps docker | grep -c ' ready ')" = 4 ]
+}
+
+use docker
+site='image: "svc:1", pull_policy: never, command: [/bin/testsvc, --start-after, "2000"]'
+cat >"$work/compose.yaml" <<END
+name: docker
+services:
+  web: {$site, x-ployz: {placement: {machines: [m1]}, routes: [{http: {port: 8080, hosts: [docker.test]}}]}}
+  tcp: {$site, restart: always, x-ployz: {placement: {machines: [m1]}, routes: [{tcp: {port: 8080, listen: 7000}}]}}
+  both: {$site, deploy: {mode: global}, x-ployz: {routes: [{http: {port: 8080, hosts: [both.test]}}]}}
+END
+ployzctl deploy -f "$work/compose.yaml" --yes >"$work/out" 2>&1 || bail "cannot deploy: $(cat "$work/out")"
+for signal in TERM KILL; do
+	inside m1 kill -$signal "$(cat "$lab/m1/run/dockerd.pid")"
+	within 60 shows 'both .* unready ' || bail 'dockerd does not stop its containers'
+	is "$(engine=both page / -m 1)" 200 "after SIG$signal to dockerd, a replica on another machine answers"
+	is "$(visits docker)" 200 '  and requests wait for the only replica'
+	ok '  all replicas return' within 60 is_settled
 done
 done_testing
