@@ -32,7 +32,7 @@ manifest() {
 deploy_on() { # deploy_on NAMESPACE MACHINE: deploys it there, and then permits all machines.
 	for permitted in "$2" 'm1, m2, m3'; do
 		manifest "$1" "$permitted" >"$work/$1.yaml"
-		succeeds deploy -f "$work/$1.yaml"
+		ctl deploy -f "$work/$1.yaml" >"$work/out" 2>&1 </dev/null || bail "$(cat "$work/out")"
 	done
 }
 
@@ -63,6 +63,7 @@ announce() { # announce MACHINE
 mkdir "$work/gate"
 cp "$BUILD/tool/testsvc" "$work/gate/"
 machines_start 3
+succeeds ns policy shop "host_paths=$work/gate" ports=3000
 deploy_on shop m3
 within 30 has_finished || wrong 'the seed does not finish'
 ok 'a shutdown does not wait in an unprotected cluster' timeout 20 ployzctl --dir "$lab/m3" heal --await-schedule
