@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 120 s; needs: clients
+# test: long, 80 s; needs: clients
 # The scheduled `heal` of a protected cluster with real engines: what it leaves, services that do not start, an operator's
 # command meanwhile, and announced shutdowns.
 . tests/lib/tap.sh

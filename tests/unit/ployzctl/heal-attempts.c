@@ -19,6 +19,7 @@ static const struct row {
 	{ "the attempts end without progress", "ab", "ab", "", FAILURE_NONE, "ab b *" },
 	{ "after a refusal, each gets its own deploy", "abc", "b", "", FAILURE_REFUSED,
 	  "abc a b c *" },
+	{ "also one of two", "ab", "b", "", FAILURE_REFUSED, "ab a *" },
 	{ "a cancellation ends the attempts", "abc", "b", "", FAILURE_FAILED, "abc" },
 };
 
@@ -45,8 +46,8 @@ static void try_row(const struct row *row)
 {
 	_cleanup_(heal_attempts_clear) struct heal_attempts attempts = { .selected = NULL };
 	_cleanup_(strbuf_clear) struct strbuf deploys = STRBUF_INIT;
-	struct plan_slot slots[] = { { .service = "follower", .action = SLOT_REPLACE },
-				     { .service = "a", .action = SLOT_START },
+	struct plan_slot slots[] = { { .service = "a", .action = SLOT_START },
+				     { .service = "follower", .action = SLOT_REPLACE },
 				     { .service = "b", .action = SLOT_REPLACE, .from = "m1" },
 				     { .service = "c", .action = SLOT_START } };
 	struct plan plan = { .slots = slots, .n_slots = 1 + strlen(row->services) };
