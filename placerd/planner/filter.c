@@ -260,17 +260,20 @@ static char *gateway_port(const struct planning *planning, const struct host *ho
 	return NULL;
 }
 
-/* Whether the deploy removes the service that has the port. hazards_plan() stops it first. */
-static bool is_removed(const struct planning *planning, const char *owner)
+/* Whether the port's owner is a service that the deploy removes, or that no longer publishes it.
+ * hazards_plan() has its old instance stop first. */
+static bool is_given_up(const struct planning *planning, const struct host_port *taken)
 {
 	const struct plan_input *input = planning->input;
 
 	for (size_t i = 0; input->before && i < input->before->n_services; i++) {
-		const char *name = input->before->services[i].name;
-		_cleanup_free_ char *key = xasprintf("%s/%s", input->manifest->ns, name);
+		const struct service *old = &input->before->services[i];
+		const struct service *new = manifest_service(input->manifest, old->name);
+		_cleanup_free_ char *key = xasprintf("%s/%s", input->manifest->ns, old->name);
 
-		if (streq(key, owner))
-			return !manifest_service(input->manifest, name);
+		if (streq(key, taken->owner))
+			return service_publishes(old, taken) &&
+			       !(new && service_publishes(new, taken));
 	}
 	return false;
 }
@@ -293,7 +296,7 @@ static char *port_owner(const struct placing *placing, const struct host *host,
 		 * because a published port forces stop-first. The ports of instances that are kept
 		 * are in `claims`, which was checked above. */
 		if (host_ports_overlap(taken, wanted) && !streq(taken->owner, self) &&
-		    taken->owner && !is_removed(planning, taken->owner))
+		    taken->owner && !is_given_up(planning, taken))
 			return xstrdup(taken->owner);
 	}
 	if (wanted->protocol == PROTOCOL_TCP) {

@@ -1,6 +1,8 @@
-/* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
+/* Hazards (pure): finds the data that the start of an instance may delete or overwrite, and the
+ * old instances that must stop before it. */
 #include "placerd/planner/hazards.h"
 
+#include "lib/model/rules/bound.h"
 #include "lib/model/rules/mounts.h"
 
 const struct image_seen *hazards_old_image(const struct placing *placing,
@@ -55,22 +57,8 @@ static bool runs_again(const struct placing *placing)
 	return placing->service->once || has_finished(placing->planning, placing->head);
 }
 
-/* Ployz does not know the ports of a service with the host's network. */
-static bool services_share_port(const struct service *a, const struct service *b)
-{
-	for (size_t i = 0; i < a->n_publish; i++)
-		for (size_t j = 0; j < b->n_publish; j++) {
-			const struct host_port x = host_port_of(a, &a->publish[i]),
-					       y = host_port_of(b, &b->publish[j]);
-
-			if (host_ports_overlap(&x, &y))
-				return true;
-		}
-	return a->host_network && b->host_network;
-}
-
 /* A removed instance otherwise runs until after the commit, for example beside its renamed self. */
-static void stop_removed(const struct placing *placing, const char *machine)
+static void stop_removed_writers(const struct placing *placing, const char *machine)
 {
 	const struct manifest *before = placing->planning->input->before;
 	const struct plan *plan = placing->planning->plan;
@@ -81,16 +69,12 @@ static void stop_removed(const struct placing *placing, const char *machine)
 			row->action == SLOT_REMOVE ? manifest_service(before, row->service) : NULL;
 
 		if (!old || old == placing->before || row->why_update ||
-		    !streq(row->machine, machine))
+		    !streq(row->machine, machine) ||
+		    !services_write_together(old, placing->service))
 			continue;
-		if (services_write_together(old, placing->service))
-			row->why_update = xasprintf("service %s writes to the same data",
-						    placing->service->name);
-		else if (services_share_port(old, placing->service))
-			row->why_update =
-				xasprintf("service %s gets its port", placing->service->name);
-		if (row->why_update)
-			row->update = UPDATE_STOP_FIRST;
+		row->update = UPDATE_STOP_FIRST;
+		row->why_update =
+			xasprintf("service %s writes to the same data", placing->service->name);
 	}
 }
 
@@ -159,6 +143,20 @@ static void warn_pre_deploy(const struct placing *placing, const struct plan_slo
 			    placing->service->name, row->service, volume));
 }
 
+/* Has the row's old instance stop before `starting` starts. Takes ownership of `why`. */
+static void stop_before(struct plan_slot *row, struct plan_slot *starting, char *why)
+{
+	if (row != starting)
+		strv_push_unique(&starting->after, xstrdup(row->old));
+	if (row->update == UPDATE_STOP_FIRST) {
+		free(why);
+		return;
+	}
+	row->update = UPDATE_STOP_FIRST;
+	free(row->why_update);
+	row->why_update = why;
+}
+
 /* Every old instance that can write to an exclusive volume stops before the new writer starts. */
 static void order_writers(const struct placing *placing, struct plan_slot *starting)
 {
@@ -171,14 +169,35 @@ static void order_writers(const struct placing *placing, struct plan_slot *start
 		if (!volume)
 			continue;
 		warn_pre_deploy(placing, row, volume);
-		if (row != starting)
-			strv_push(&starting->after, xstrdup(row->old));
-		if (row->update == UPDATE_STOP_FIRST)
-			continue;
-		row->update = UPDATE_STOP_FIRST;
-		free(row->why_update);
-		row->why_update = xasprintf("service %s becomes the only writer of volume %s",
-					    placing->service->name, volume);
+		stop_before(row, starting,
+			    xasprintf("service %s becomes the only writer of volume %s",
+				      placing->service->name, volume));
+	}
+}
+
+/* Whether the new service needs a port of the old one. The ports of a service with the host's
+ * network are not known, so such a service is assumed to need those of one that is removed. */
+static bool takes_port(const struct service *new, const struct service *old, bool removed)
+{
+	return services_share_port(new, old) || (removed && new->host_network && old->host_network);
+}
+
+/* The old instance of another service stops before the one starts that gets its port. */
+static void order_ports(const struct placing *placing, struct plan_slot *starting)
+{
+	const struct manifest *before = placing->planning->input->before;
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; before && service_is_bound(placing->service) && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		const struct service *old =
+			row->old ? manifest_service(before, row->service) : NULL;
+
+		if (old && old != placing->before &&
+		    streq(row->from ?: row->machine, starting->machine) &&
+		    takes_port(placing->service, old, row->action == SLOT_REMOVE))
+			stop_before(row, starting,
+				    xasprintf("service %s gets its port", placing->service->name));
 	}
 }
 
@@ -255,8 +274,9 @@ void hazards_plan(const struct placing *placing)
 			warn_old_agentd(placing, row);
 		}
 		if (placing->update == UPDATE_STOP_FIRST)
-			stop_removed(placing, row->machine);
+			stop_removed_writers(placing, row->machine);
 		order_writers(placing, row);
+		order_ports(placing, row);
 		if (could_overlap(placing, row))
 			advise_overlap(placing, row);
 	}

@@ -64,21 +64,32 @@ static const char *machine_of(const struct placing *placing)
 	return machine;
 }
 
-const char *local_partner(const struct placing *placing)
+/* Returns the local service (borrowed) that this one should run beside, or NULL. */
+static const struct placing *partner_of(const struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
-	const char *first = NULL;
+	const struct placing *first = NULL;
 
 	for (size_t i = 0; is_local(placing) && i < planning->n_placings; i++) {
 		const struct placing *other = &planning->placings[i];
-		const char *machine = other == placing ? NULL : machine_of(other);
 
-		if (machine && may_connect(placing->service, other->service))
-			return machine;
+		/* Two services with the same port must be apart. */
+		if (other == placing || services_share_port(placing->service, other->service) ||
+		    !machine_of(other))
+			continue;
+		if (may_connect(placing->service, other->service))
+			return other;
 		if (!first)
-			first = machine;
+			first = other;
 	}
 	return first;
+}
+
+const char *local_partner(const struct placing *placing)
+{
+	const struct placing *partner = partner_of(placing);
+
+	return partner ? machine_of(partner) : NULL;
 }
 
 /* paths_warn() covers a path that a service writes to. */
@@ -104,18 +115,12 @@ static bool arrives(const struct placing *placing, const struct plan_slot *row)
 /* paths_warn() covers the services that share a path. */
 void local_warn_apart(struct planning *planning)
 {
-	const struct placing *first = NULL;
-	const struct plan_slot *home = NULL;
-
-	for (size_t i = 0; i < planning->n_placings; i++) {
+	for (size_t i = planning->n_placings; i-- > 0;) {
 		const struct placing *placing = &planning->placings[i];
-		const struct plan_slot *row = row_of(placing);
+		const struct placing *first = partner_of(placing);
+		const struct plan_slot *row = row_of(placing), *home = first ? row_of(first) : NULL;
 
-		if (row && !home) {
-			first = placing;
-			home = row;
-		}
-		if (!row || streq(row->machine, home->machine) ||
+		if (!row || !home || streq(row->machine, home->machine) ||
 		    volume_shared_path(placing, first->service) ||
 		    (!arrives(placing, row) && !arrives(first, home)) ||
 		    (filter_has_placement(placing->service) &&

@@ -46,6 +46,16 @@ static bool has_volume(const struct service *service)
 	return false;
 }
 
+/* A new instance would repeat the work of a service that has finished. */
+static bool may_move(const struct planning *planning, const struct slot *slot)
+{
+	_cleanup_free_ char *down = slot_down(planning, slot);
+	const struct instance *seen =
+		down ? NULL : host_instance(host_find(planning, slot->machine), slot->instance);
+
+	return seen && (!seen->finished || seen->job);
+}
+
 static struct share *shares_make(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
@@ -54,12 +64,11 @@ static struct share *shares_make(struct placing *placing)
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
 		const struct host *host = host_find(planning, slot->machine);
-		_cleanup_free_ char *down = slot_down(planning, slot);
 
 		if (!host)
 			continue;
 		shares[host - planning->hosts].slots++;
-		shares[host - planning->hosts].movable += !down;
+		shares[host - planning->hosts].movable += may_move(planning, slot);
 	}
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		shares[i].near = choose_is_near_data(placing, &planning->hosts[i]);
@@ -194,12 +203,12 @@ static void move_difference(struct balance *balance)
 
 	for (size_t i = placing->head->n_slots; i-- > 0;) {
 		const struct slot *slot = &placing->head->slots[i];
-		_cleanup_free_ char *down = slot_down(planning, slot);
-		struct share *from = down ? NULL
-					  : &balance->shares[host_find(planning, slot->machine) -
-							     planning->hosts];
+		struct share *from = NULL;
 
-		if (!from || from->change >= 0 || plan_has(placing, slot->slot))
+		if (!may_move(planning, slot) || plan_has(placing, slot->slot))
+			continue;
+		from = &balance->shares[host_find(planning, slot->machine) - planning->hosts];
+		if (from->change >= 0)
 			continue;
 		while (balance->shares[to].change <= 0)
 			to++;

@@ -227,8 +227,7 @@ static bool mark_rows(const struct placing *placing)
 static void warn(const struct placing *placing, const char *volume, bool runs)
 {
 	const struct service *service = placing->service;
-	_cleanup_free_ char *what = xasprintf(
-		"%sservice %s", service->pre_deploy ? "pre_deploy of " : "", service->name);
+	const char *what = service->pre_deploy ? ": its pre_deploy command" : "";
 	_cleanup_free_ char *why =
 		volume ? xasprintf("the data of volume %s is older than its last run", volume)
 		       : xstrdup("an earlier failover could not complete it");
@@ -238,10 +237,11 @@ static void warn(const struct placing *placing, const char *volume, bool runs)
 	if (!runs)
 		plan_warn(placing->planning, WARNING_MIGRATION_MISSING, OBJECT_OF(service->name),
 			  next_step_new("to repeat it, run `%s`", command),
-			  "%s is not repeated, although %s", what, why);
+			  "service %s%s does not run again, although %s", service->name, what, why);
 	else if (is_wanted(placing))
 		plan_warn(placing->planning, WARNING_MIGRATION_REPEATED, OBJECT_OF(service->name),
-			  NEXT_NONE, "%s runs again, because %s", what, why);
+			  NEXT_NONE, "service %s%s runs again, because %s", service->name, what,
+			  why);
 }
 
 void reruns_plan(const struct placing *placing)

@@ -3,7 +3,6 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/namespace/plan.h"
 
 char *service_bond(const struct service *service)
 {
@@ -34,6 +33,28 @@ bool service_is_bound(const struct service *service)
 bool service_stays_bound(const struct service *service)
 {
 	return service_written_path(service) || (!service->movable && service_is_bound(service));
+}
+
+bool service_publishes(const struct service *service, const struct host_port *port)
+{
+	for (size_t i = 0; i < service->n_publish; i++) {
+		const struct host_port own = host_port_of(service, &service->publish[i]);
+
+		if (host_ports_overlap(&own, port))
+			return true;
+	}
+	return false;
+}
+
+bool services_share_port(const struct service *a, const struct service *b)
+{
+	for (size_t i = 0; i < a->n_publish; i++) {
+		const struct host_port port = host_port_of(a, &a->publish[i]);
+
+		if (service_publishes(b, &port))
+			return true;
+	}
+	return false;
 }
 
 const char *service_written_path(const struct service *service)

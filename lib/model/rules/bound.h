@@ -3,7 +3,7 @@
 #ifndef PLOYZ_MODEL_BOUND_H
 #define PLOYZ_MODEL_BOUND_H
 
-#include "lib/model/manifest/manifest.h"
+#include "lib/model/namespace/plan.h"
 
 /* Whether the service publishes a port, or has the host's network, a device or a host path. */
 bool service_is_bound(const struct service *service);
@@ -12,6 +12,9 @@ char *service_bond(const struct service *service);
 /* Whether `heal` and `rebalance` leave the service where it is. The key `movable` lets them move a
  * bound service, unless it can write to a host path. */
 bool service_stays_bound(const struct service *service);
+/* Whether the service publishes a port that conflicts with this one. */
+bool service_publishes(const struct service *service, const struct host_port *port);
+bool services_share_port(const struct service *a, const struct service *b);
 /* Returns a host path (borrowed) that the service can write to, or NULL. */
 const char *service_written_path(const struct service *service);
 

@@ -250,6 +250,19 @@ static void note_routes_without_host(const struct deploy_task *task)
 				      "another machine");
 }
 
+/* The plan also names finished services that are no migrations, and that no site needs. */
+static void add_migrations(const struct deploy_task *task, char ***doubts)
+{
+	for (size_t i = 0; i < task->plan->n_warning_details; i++) {
+		const struct warning *warning = &task->plan->warning_details[i];
+		const struct service *service = manifest_service(task->manifest, warning->object);
+
+		if (warning_is(warning, WARNING_MIGRATION_MISSING) && service &&
+		    (service->pre_deploy || service->once))
+			strv_push(doubts, warning_text(warning));
+	}
+}
+
 static void print_verdict(const struct deploy_task *task, const char *noun)
 {
 	const uint64_t end_usec = boot_now_usec() + RECOVERY_USEC;
@@ -262,6 +275,7 @@ static void print_verdict(const struct deploy_task *task, const char *noun)
 	}
 	if (task->ctl->ended)
 		return;
+	add_migrations(task, &doubts);
 	note_routes_without_host(task);
 	if (!doubts) {
 		terminal_line(stdout, "%s %s is back: every service has a ready replica", noun,

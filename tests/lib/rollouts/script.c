@@ -499,6 +499,16 @@ static char *effects_text(const struct deploy *record)
 	return strbuf_steal(&text);
 }
 
+static char *runs_text(const struct rollout *r)
+{
+	_cleanup_(head_freep) struct head *head = head_next(r, "2026-01-01T00:00:00Z", "nonce");
+	const struct head_service *service = &head->services[head->n_services - 1];
+
+	return xasprintf("%lld%s%s%s", (long long)service->ran_epoch,
+			 service->unmigrated ? " " : "", service->unmigrated ?: "",
+			 service->may_fail ? " may-fail" : "");
+}
+
 static char *volumes_text(const struct head *head)
 {
 	struct strbuf text = STRBUF_INIT;
@@ -544,6 +554,8 @@ static void line_state(struct script *s, char *line)
 		value = xasprintf("%lld", (long long)r->pending_head->volumes[0].generation);
 	else if (streq(field, "failed_service"))
 		value = xstrdup(r->record->failed_service);
+	else if (streq(field, "runs"))
+		value = runs_text(r);
 	else if (streq(field, "hint"))
 		value = xstrdup(r->record->failure ? r->record->failure->hint : r->failure.hint);
 	else if (streq(field, "volumes"))
@@ -676,6 +688,8 @@ char *script_run(const struct script_options *options, const char *text)
 		request.verb = (char *)relocation_verb(request.relocation);
 	if (options->takeover)
 		request.takeover = decode(&s, &takeover_schema, options->takeover);
+	if (options->failover)
+		request.failover = decode(&s, &failover_terms_schema, options->failover);
 	s.members = strv_split("m1 m2", " ");
 	s.rollout = rollout_new(&ops, &s, "m1", &request);
 	if (options->ahead)
@@ -683,6 +697,7 @@ char *script_run(const struct script_options *options, const char *text)
 	manifest_free(request.manifest);
 	relocation_free(request.relocation);
 	takeover_free(request.takeover);
+	failover_terms_free(request.failover);
 	prepare(&s, options);
 	for (char **line = lines; *line && !s.wrong; line++) {
 		_cleanup_free_ char *copy = xstrdup(*line + strspn(*line, "\t "));

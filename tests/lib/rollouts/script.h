@@ -22,7 +22,8 @@
  * and its message contains the text notes TEXT             a progress note since the last `notes`
  * contains the text state FIELD VALUE      committed, unknown, lost, opened, left, unserved of the
  * rollout; record phase; supersedes: the first id in the record; effects: those of the record;
- * volumes: those of the head that is being appended; generation: that of its first volume; hint */
+ * volumes: those of the head that is being appended; generation: that of its first volume; hint;
+ * runs: `ran_epoch` and `unmigrated` of the last service in the next head */
 #ifndef PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 #define PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 
@@ -35,6 +36,7 @@ struct script_options {
 	const char *plan;	/* JSON, taken before the phase; NULL: none */
 	const char *relocation; /* JSON; NULL: none */
 	const char *takeover;	/* JSON; NULL: none */
+	const char *failover;	/* JSON; NULL: none */
 	int64_t plan_seq;	/* 0: any */
 	bool yes;
 	bool ahead;  /* requests are sent early, as in leased */
