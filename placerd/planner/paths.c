@@ -38,6 +38,28 @@ bool paths_bind(const struct placing *placing, const struct slot *slot)
 	return placing->path && !leaves_paths(placing) && stuck_placement_holds(placing, slot);
 }
 
+/* A failover may itself have changed the `placement`, so that change is no consent there. Its
+ * report has only the message of a refusal, which therefore includes the step. */
+bool paths_refuse_failover(const struct placing *placing)
+{
+	const struct failover_terms *failover = placing->planning->input->failover;
+	_cleanup_free_ char *machines = NULL, *step = NULL;
+
+	if (!placing->path || !placing->n_lost || !renewal_fails_over(placing) ||
+	    leaves_paths(placing) || (!failover && !paths_bind(placing, placing->lost[0])))
+		return false;
+	machines =
+		failover ? strv_join(failover->machines, " ") : xstrdup(placing->lost[0]->machine);
+	step = xasprintf("to accept that, run `ployzctl failover %s --leave-paths`", machines);
+	plan_refuse(
+		placing->planning, xasprintf("services.%s", placing->service->name),
+		failover ? NULL : step,
+		"cannot move service %s: the contents of its host path %s stay on machine %s%s%s",
+		placing->service->name, placing->path, placing->lost[0]->machine,
+		failover ? "; " : "", failover ? step : "");
+	return true;
+}
+
 /* Whether the service will have slots, but none on this machine. */
 static bool is_elsewhere(const struct placing *placing, const struct host *host)
 {

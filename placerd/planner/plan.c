@@ -202,7 +202,8 @@ static void place_service(struct placing *placing, enum turn turn, bool *placed)
 		if (dependency)
 			place_service(dependency, turn, placed);
 	}
-	slots_place(placing);
+	if (!paths_refuse_failover(placing))
+		slots_place(placing);
 	warn_host_network(planning, placing->service);
 	renewal_check(placing);
 	if (!may_follow(placing))

@@ -290,6 +290,8 @@ char *volume_explain_path(const struct placing *placing, const char *path, char 
 void paths_find(struct planning *planning);
 /* Whether a deploy must leave the slot on its machine. */
 bool paths_bind(const struct placing *placing, const struct slot *slot);
+/* Refuses, and returns true, if the service would follow its lost volume without its host path. */
+bool paths_refuse_failover(const struct placing *placing);
 /* Returns a service (borrowed) whose data a slot on this machine would not share, or NULL. */
 const char *paths_apart(struct placing *placing, const struct host *host);
 /* Warns if the chosen machine may lack the data. `arbitrary`: the paths allow another one too. */

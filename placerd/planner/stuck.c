@@ -89,24 +89,6 @@ static char *hint_migrate(struct placing *placing)
 			 placing->service->name, to->view->member->id);
 }
 
-/* The report of a failover has only reasons, so there the reason includes the step. */
-static char *explain_left_path(const struct placing *placing, const struct slot *slot,
-			       char **ret_hint)
-{
-	const struct failover_terms *failover = placing->planning->input->failover;
-	_cleanup_free_ char *machines =
-		failover ? strv_join(failover->machines, " ") : xstrdup(slot->machine);
-	_cleanup_free_ char *why = xasprintf("the contents of its host path %s stay on machine %s",
-					     placing->path, slot->machine);
-	_cleanup_free_ char *step =
-		xasprintf("to accept that, run `ployzctl failover %s --leave-paths`", machines);
-
-	if (failover)
-		return xasprintf("%s; %s", why, step);
-	*ret_hint = steal(step);
-	return steal(why);
-}
-
 /* Returns why the slot cannot move, and the next step. The caller owns both. */
 static char *why_stuck(struct placing *placing, const struct slot *slot, char **ret_hint)
 {
@@ -117,8 +99,6 @@ static char *why_stuck(struct placing *placing, const struct slot *slot, char **
 		return volume_explain_path(placing, placing->path, ret_hint);
 	if (!record && stuck_is_held(placing, slot))
 		return held_why(placing, slot, ret_hint);
-	if (renewal_fails_over(placing) && paths_bind(placing, slot))
-		return explain_left_path(placing, slot, ret_hint);
 	if (!record || renewal_fails_over(placing))
 		return hint_explain(placing, ret_hint);
 	*ret_hint = hint_migrate(placing);

@@ -74,7 +74,7 @@ struct lost_volume {
 	bool mounted;
 	struct ranked_copy *choices;
 	size_t n_choices;
-	char **reasons; /* for each choice: why it is not used, or NULL */
+	char **reasons; /* for each choice, and for an empty start: why it is not used, or NULL */
 	size_t at;	/* the choice in use; `n_choices`: the volume starts empty */
 	bool decided, returns;
 	char *adaptation; /* a change of the manifest that its services need, or NULL */

@@ -93,7 +93,7 @@ void volumes_clear(struct planned_failover *failover)
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		struct lost_volume *volume = &failover->volumes[i];
 
-		for (size_t j = 0; j < volume->n_choices; j++)
+		for (size_t j = 0; volume->reasons && j <= volume->n_choices; j++)
 			free(volume->reasons[j]);
 		free((void *)volume->reasons);
 		free(volume->adaptation);
@@ -148,7 +148,7 @@ static char *obstacle_of(const struct planned_failover *failover, struct lost_vo
 
 static void note_reason(struct lost_volume *volume, size_t index, const char *reason)
 {
-	if (index < volume->n_choices && !volume->reasons[index])
+	if (!volume->reasons[index])
 		volume->reasons[index] = xstrdup(reason);
 }
 
@@ -263,6 +263,9 @@ static struct risk_volume row_of(const struct planned_failover *failover,
 			strv_push(&row.refused,
 				  xasprintf("%s is not used: %s", copy, volume->reasons[i]));
 	}
+	if (!volume->returns && volume->reasons && volume->reasons[volume->n_choices])
+		strv_push(&row.refused, xasprintf("it does not start empty: %s",
+						  volume->reasons[volume->n_choices]));
 	for (size_t i = 0; volume->returns && i < failover->placement.n_fills; i++)
 		if (!row.to && streq(failover->placement.fills[i].fill.volume, row.volume))
 			row.to = xstrdup(failover->placement.fills[i].fill.machine);

@@ -73,6 +73,9 @@ static const struct rerun_row {
 
 	{ "a host path stops the failover", ALONE(""), "app.0@m1", "path",
 	  "the contents of its host path /srv stay on machine m1; to accept that, run `ployzctl failover m1 --leave-paths`" },
+	{ "also if the failover changes the placement", ALONE(""), "app.0@m1", "path pinned",
+	  "the contents of its host path /srv stay on machine m1; to accept that, run `ployzctl failover m1 --leave-paths`" },
+	{ "a restore is refused too", ALONE(""), "app.0@m1", "path restore", "the contents of its host path /srv stay on machine m1" },
 	{ "unless the operator leaves it", ALONE(""), "app.0@m1", "path leave", "start creates" },
 	{ "a service without a lost volume stays with its path", APP(PATH("")), LOST, "leave", "stays" },
 	{ "a path that is only read stops nothing", APP(PATH(",'readonly':true")), LOST, "", "start" },
@@ -83,6 +86,7 @@ struct rerun_case {
 	struct world world;
 	struct plan_input input;
 	struct failover_terms *terms;
+	struct manifest *adapted;
 	struct fill fills[2];
 	struct capture capture;
 	struct volume_copy copy;
@@ -121,6 +125,11 @@ static void edit(struct rerun_case *c, const char *word, int64_t number)
 		c->terms->leave_paths = true;
 	if (streq(word, "old"))
 		c->world.probes[1]->features = strv_split("volumes compose", " ");
+	if (streq(word, "pinned")) {
+		c->input.manifest = c->adapted = codec_copy(&manifest_schema, c->world.before);
+		c->world.before->services->placement.machines = strv_split("m1", " ");
+		c->adapted->services->placement.machines = strv_split("m2", " ");
+	}
 	if (streq(word, "both"))
 		c->input.n_fills = 2;
 	if (streq(word, "download") || streq(word, "empty")) {
@@ -215,6 +224,7 @@ static void try_rerun(const struct rerun_row *row)
 	text = describe(plan);
 	is(text ?: "", row->expected, row->name);
 	failover_terms_free(c.terms);
+	manifest_free(c.adapted);
 	end_world(&c.world);
 }
 
