@@ -591,14 +591,28 @@ static const char *instance_of_ref(const void *request)
 	return ((const struct agent_ref *)request)->instance;
 }
 
+static const struct service *service_of_run(_unused_ const struct agentd *agentd,
+					    const void *request)
+{
+	return ((const struct agent_run *)request)->service;
+}
+
+/* A repeated request is not checked against the policy. */
+static const struct service *service_of_start(const struct agentd *agentd, const void *request)
+{
+	const struct agent_start *order = request;
+
+	return facts_get(agentd->facts, order->instance) ? NULL : order->service;
+}
+
 /* The admission rule of each command. Removal needs no lock, because a deploy removes leftover
  * instances before it takes the lock. */
 static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOCK] = { execute_lock, 0, NULL },
 	[SUBJECT_AGENT_UNLOCK] = { execute_unlock, 0, NULL },
 	[SUBJECT_AGENT_PREPARE] = { execute_prepare, 0, NULL },
-	[SUBJECT_AGENT_RUN] = { execute_run, NEEDS_LOCK | NEEDS_OPEN, NULL },
-	[SUBJECT_AGENT_START] = { execute_start, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_AGENT_RUN] = { execute_run, NEEDS_LOCK | NEEDS_OPEN, NULL, service_of_run },
+	[SUBJECT_AGENT_START] = { execute_start, NEEDS_LOCK | NEEDS_OPEN, NULL, service_of_start },
 	[SUBJECT_AGENT_PROBE] = { execute_probe, 0, NULL },
 	[SUBJECT_AGENT_DRAIN] = { execute_drain, NEEDS_LOCK, instance_of_ref },
 	[SUBJECT_AGENT_STOP] = { execute_stop, NEEDS_LOCK, instance_of_ref },

@@ -164,6 +164,34 @@ static bool is_next_in_order(const struct waiting *waiting)
 	return true;
 }
 
+/* Whether the policy refuses the command, and has not been compared with the store since the
+ * command arrived. After an election, a policy that has just been set can arrive seconds late. */
+static bool policy_may_be_old(const struct agentd *agentd, const struct waiting *waiting)
+{
+	const struct service *service = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (waiting->rule->service && agentd->follow)
+		service = waiting->rule->service(agentd, bus_call_request(waiting->call));
+	return service && stream_follow_checked(agentd->follow) < waiting->since &&
+	       policies_permit(agentd, command_of(waiting), service, &failure) < 0;
+}
+
+static void await_policy(struct commands *commands, struct waiting *waiting, bool late)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (late) {
+		failure_set(&failure, FAILURE_NOT_READY, "run `ployzctl doctor`",
+			    "cannot read the policy of namespace %s: the store has not answered",
+			    command_of(waiting)->ns);
+		refuse(commands, waiting, &failure);
+		return;
+	}
+	stream_follow_check(commands->agentd->follow);
+	timer_arm_within(commands->retry, HEAD_RETRY_USEC);
+}
+
 static void poll(struct commands *commands, struct waiting *waiting)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -197,7 +225,9 @@ static void poll(struct commands *commands, struct waiting *waiting)
 		timer_arm_within(commands->retry, HEAD_RETRY_USEC);
 		return;
 	case ADMISSION_ADMITTED:
-		if (stored(commands, waiting))
+		if (policy_may_be_old(commands->agentd, waiting))
+			await_policy(commands, waiting, late);
+		else if (stored(commands, waiting))
 			execute(commands, waiting);
 		return;
 	case ADMISSION_FENCED:

@@ -92,6 +92,8 @@ struct command_rule {
 	/* Returns the instance that the command takes out of service; may be NULL. If the head
 	 * lists that instance, the command is admitted only after a fresh read of the head. */
 	const char *(*instance)(const void *request);
+	/* Returns the service that the policy must permit, or NULL; may be NULL. */
+	const struct service *(*service)(const struct agentd *agentd, const void *request);
 };
 struct commands;
 struct commands *commands_new(struct agentd *agentd);
