@@ -61,6 +61,7 @@ if ! is $? 0 'one failover succeeds' || [ -n "${SHOW-}" ]; then
 	diag "$(cat "$work/failover")"
 fi
 echo "a failover beside a heal: lease_wait_ms=$lease_wait_ms"
+like "$(cat "$work/failover")" 'interrupting the scheduled .*heal' 'it has met the heal'
 ok "it has the lease within $LEASE_WAIT_MAX_MS ms" test "$lease_wait_ms" -le $LEASE_WAIT_MAX_MS
 like "$(tail -n 1 "$work/failover")" "^all services are back from machine $dead" 'it says that everything is back'
 ok 'the other gateways serve at once' serves
@@ -71,7 +72,7 @@ cp "$work/refreshed" "$work/written"
 clients_start
 requests_check 'after the repeated migration'
 
-ok 'the protection is turned off' on "$observer" protect --off --yes
 members=$all_members
 ok "$dead is switched on" fault start "$dead"
 ok 'a sweep cleans it up' within 120 on "$observer" deploy sweep desk
+ok 'the protection is turned off' within 120 on "$observer" protect --off --yes
