@@ -235,12 +235,15 @@ void slots_place(struct placing *placing)
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
-/* Includes the restarts that follow a scheduled heal. */
-static bool is_healing(const struct planning *planning)
+/* Whether a service that has run once is replaced together with one that it follows. A heal and the
+ * restarts after it never do that. In a failover or a restore, reruns.c decides. */
+static bool repeats_once(const struct plan_input *input)
 {
-	const struct relocation *relocation = planning->input->relocation;
+	const struct relocation *relocation = input->relocation;
 
-	return relocation && (relocation->heal || relocation->yields);
+	if (relocation)
+		return !relocation->heal && !relocation->yields;
+	return !input->n_fills && !input->failover;
 }
 
 /* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
@@ -270,9 +273,8 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 			  (long long)kept.slot, kept.service, other, obstacle);
 		return;
 	}
-	/* A job that has finished uses no address any more. Only an operator repeats a migration.
-	 */
-	if (!down && (!placing->service->once || is_healing(planning)) &&
+	/* A job that has finished uses no address any more. */
+	if (!down && (!placing->service->once || !repeats_once(planning->input)) &&
 	    host_instance(host, slot->instance)->finished)
 		return;
 	if (followers_defer(placing, host_instance(host, slot->instance)))

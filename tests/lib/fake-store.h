@@ -37,6 +37,7 @@ static struct {
 	bool away;		/* requests wait */
 	bool daemons_wait;	/* the test answers the requests to daemons */
 	bool lost;		/* appends are stored, and their answers lost */
+	bool lagging;		/* the followers lack entries until they are checked */
 	bool full;		/* appends are refused */
 	size_t largest;		/* maximum bytes of an entry; 0: no limit */
 	size_t appends, reads;	/* number of answered requests */
@@ -206,6 +207,18 @@ const struct stream_seen *stream_follow_seen(_unused_ const struct stream_follow
 
 	seen.generation = 1 + store.migrations;
 	return &seen;
+}
+
+uint64_t stream_follow_checked(_unused_ const struct stream_follow *follow)
+{
+	return store.lagging ? 0 : boot_now_usec();
+}
+
+void stream_follow_check(struct stream_follow *follow)
+{
+	if (store.away)
+		return;
+	store.lagging = follow->live = false;
 }
 
 /* Whether the filter, which may end with `*`, matches the subject. */

@@ -127,7 +127,10 @@ static void add_unhealed(const struct listing *l, const struct head *head)
 			add(l, object, false,
 			    xasprintf("it is not healed, because it can write to the host path %s",
 				      service_written_path(service)),
-			    xstrdup("keep that data in a volume; or, " NEXT_FAILOVER));
+			    xasprintf("keep that data in a volume; or, if its machine dies, run "
+				      "`ployzctl migrate %s/%s --to MACHINE`, which leaves the "
+				      "data behind",
+				      head->ns, service->name));
 		else if (service->update == UPDATE_STOP_FIRST)
 			add_gap(l, object, "it is not healed, because it has `update: stop-first`",
 				NEXT_FAILOVER);

@@ -106,20 +106,6 @@ static void find_stopping(struct heal *heal, const struct snapshot *snapshot)
 	}
 }
 
-/* A job counts as finished between its runs, and a new instance of it starts no process. */
-static void find_finished(struct relocation *relocation, const struct snapshot *snapshot)
-{
-	for (size_t i = 0; i < snapshot->n_instances; i++) {
-		const struct instances *list = snapshot->instances[i].list;
-
-		if (!strv_contains(relocation->from, list->machine))
-			continue;
-		for (size_t j = 0; j < list->n_instances; j++)
-			if (list->instances[j].finished && !list->instances[j].job)
-				strv_push(&relocation->finished, xstrdup(list->instances[j].id));
-	}
-}
-
 /* A cluster in which the session's machine reaches all others needs no witnesses. */
 static int observe(struct heal *heal, struct failure *failure)
 {
@@ -150,7 +136,7 @@ static int observe(struct heal *heal, struct failure *failure)
 	}
 	for (char **machine = heal->down; r == 0 && machine && *machine; machine++)
 		judge(heal, &witnesses, *machine);
-	find_finished(&heal->drain.relocation, snapshot);
+	heal->drain.relocation.finished = snapshot_finished(snapshot, heal->drain.relocation.from);
 	return r;
 }
 

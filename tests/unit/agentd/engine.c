@@ -487,10 +487,16 @@ static void policies(void)
 	is_answer("REFUSED", "a host port of the system");
 	store_put(STREAM_INTENT, "ployz.v1.intent.policy.shop",
 		  "{\"namespace\":\"shop\",\"instances\":2,\"ports\":[\"22\"]}");
+	store.lagging = store.away = true;
+	ask_start(&d1, "web", 0, port_22);
+	pass(5 * SECOND);
+	is_answer("NOT_READY", "a policy that may be old refuses nothing");
+	store.away = false;
+	ask_start(&d1, "web", 0, port_22);
+	pass(SECOND);
+	is_answer("ok", "its policy may permit it, and is read for that");
 	agentd_restart();
 	settle();
-	ask_start(&d1, "web", 0, port_22);
-	is_answer("ok", "its policy may permit it");
 	ask_start(&d1, "web", 1, RUNNING);
 	is_answer("ok", "as many instances as the quota has are started");
 	ask_start(&d1, "web", 1, RUNNING);

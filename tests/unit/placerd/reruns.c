@@ -41,6 +41,7 @@ static const struct rerun_row {
 	{ "or it leaves the lost machine", APP(ONCE), LOST, "", "start" REPEATED },
 	{ "it moves without a run if the copy has its work", APP(ONCE), LOST, "ran=5", "start finished" },
 	{ "and is otherwise kept", APP(ONCE), KEPT, "ran=5", "keep" },
+	{ "also if it follows the database", APP(ONCE NEEDS("db") ",'replace_with':['db']"), KEPT, "ran=5 finished", "keep" },
 	{ "it runs if it depends on the database", WITH_KV(ONCE ",'depends_on':['kv','db']"), KEPT KV, "", "replace" REPEATED },
 	{ "or mounts the volume", ALONE(ONCE), "app.0@m1", "", "start" REPEATED },
 	{ "it is only named if its own data stays", WITH_KV(ONCE NEEDS("kv")), KEPT KV, "", "keep" NAMED },
@@ -158,6 +159,7 @@ static char *describe(const struct plan *plan)
 		strbuf_puts(&text, row->new_paths ? " creates" : "");
 	}
 	strbuf_puts(&text, strv_contains(plan->migrations, "app") ? "; listed" : "");
+	strbuf_puts(&text, plan_has_follower(plan, "app") ? "; follows" : "");
 	for (size_t i = 0; i < plan->n_warning_details; i++) {
 		const struct warning *warning = &plan->warning_details[i];
 		const char *command = strchr(warning->next ?: "", '`');

@@ -65,7 +65,8 @@ static const struct row rows[] = {
 	{ "so is one that writes to a host path",
 	  { "shop/web machines=2", ALL, WEB(BIND("") ",'movable':true") },
 	  UNHEALED
-	  "it can write to the host path /srv; keep that data in a volume; or, " FAIL_OVER },
+	  "it can write to the host path /srv; keep that data in a volume; or, if its machine "
+	  "dies, run `ployzctl migrate shop/web --to MACHINE`, which leaves the data behind" },
 	{ "one that only reads there is listed with the key",
 	  { "shop/web", ALL, WEB(BIND(",'readonly':true")) },
 	  UNHEALED "the host path /srv binds it to its machine; if it works on any machine, set "
