@@ -215,20 +215,22 @@ int session_report(const struct failure *failure)
 static void decide(const struct words *options, const char *const *input, struct strbuf *result)
 {
 	struct ployzctl ctl = { .machine = "m0", .options.dry_run = word(options, "dry-run") };
-	_cleanup_(strv_freep) char **names = strv_split(word(options, "names"), ","), **ids = NULL;
+	_cleanup_(strv_freep) char **names = strv_split(word(options, "names"), ",");
+	_cleanup_(risk_request_freep) struct risk_request *request =
+		codec_new(&risk_request_schema);
 	int code = 0;
 
 	fake = (__typeof__(fake)){
 		.options = options, .stores = input[1], .reports = input[2], .result = result
 	};
-	code = machines_await_loss(&ctl, names, &ids);
+	code = machines_await_loss(&ctl, names, request);
 	if (code) {
 		put_number(result, "[", code);
 		strbuf_puts(result, "]");
 		return;
 	}
 	note("lost");
-	put_list(result, "", ids);
+	put_list(result, "", request->machines);
 }
 
 int main(void)
