@@ -157,7 +157,11 @@ static const struct {
 	  "cannot remove machine gamma: deploy d7 of namespace more is still open and may use the "
 	  "machine; wait until the deploy has finished, or run `ployzctl deploy sweep more`" },
 	{ "gamma", MACHINE_REMOVED, false,
-	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'generation':1,'yields':true}}",
+	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'verb':'heal','yields':true}}",
+	  "cannot remove machine gamma: deploy d7 of namespace more is still open and may use the "
+	  "machine; wait until the deploy has finished, or run `ployzctl deploy sweep more`" },
+	{ "gamma", MACHINE_REMOVED, false,
+	  "{'namespace':'more','open':{'deploy':'d7','epoch':1,'verb':'snapshot','yields':true}}",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'removed','operator':'ada','why':"
 	  "'disk'}" },
 	{ "gamma", MACHINE_REMOVED, false, "[]",
