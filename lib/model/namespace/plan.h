@@ -222,14 +222,14 @@ struct relocation {
 	char *to;
 	char **from;	/* drain: the machines to empty */
 	bool volumes;	/* drain: also move volumes, and the slots that mount them */
-	char **only;	/* with `volumes`: the volumes that may move; NULL: all */
+	char **only;	/* the volumes, or with `heal` the services, that may move; NULL: all */
 	bool heal;	/* with `from`: only what may start while the old instance still runs */
 	bool spread;	/* rebalance: spread the slots without a volume */
 	int64_t rate;	/* limit for the passes while the services run, bytes per second; 0: none */
 	char **restart; /* the services whose instances are replaced on their machines */
 	bool pre_deploy; /* with `restart`: their pre_deploy commands run first */
-	bool yields;	 /* with `heal`: it ends when another change needs the namespace */
-	bool shutdown;	 /* with `heal`: the machines still answer, and have announced a shutdown */
+	bool yields;	 /* a heal or a restart ends when another change needs the namespace */
+	bool shutdown;	 /* with `heal`: machines that answer have announced a shutdown */
 	char **finished; /* with `heal`: ids of the instances on `from` that have finished */
 };
 DEFINE_MODEL(relocation);
