@@ -15,12 +15,23 @@ bool reruns_need(const struct rollout *r, const struct candidate *c)
 	       !strv_count(c->service->depends_on) && moves_concern(r, c->service);
 }
 
+/* Such a service can have a migration of its own, so they start in this order. */
+enum turn { TURN_DATABASE, TURN_MIGRATING_DATABASE, TURN_SITE_WITH_DATA, TURN_OTHER };
+
+static enum turn turn_of(const struct rollout *r, const struct candidate *c)
+{
+	if (!reruns_need(r, c))
+		return TURN_OTHER;
+	if (!reruns_has(r, c->service))
+		return TURN_DATABASE;
+	return answers_is_site(c->service) ? TURN_SITE_WITH_DATA : TURN_MIGRATING_DATABASE;
+}
+
 bool reruns_wait(const struct rollout *r, const struct candidate *c)
 {
-	if (!reruns_has(r, c->service) || reruns_need(r, c))
-		return false;
-	for (size_t i = 0; i < r->n_candidates; i++)
-		if (r->candidates[i]->state != CANDIDATE_READY && reruns_need(r, r->candidates[i]))
+	for (size_t i = 0; reruns_has(r, c->service) && i < r->n_candidates; i++)
+		if (r->candidates[i]->state != CANDIDATE_READY &&
+		    turn_of(r, r->candidates[i]) < turn_of(r, c))
 			return true;
 	return false;
 }

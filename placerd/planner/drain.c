@@ -163,6 +163,42 @@ static char *loses_data(struct placing *placing, char **ret_hint)
 		      : xasprintf("volume %s has been removed", move.unrecorded);
 }
 
+/* Whether the service runs only on the drained machines, and a heal does not move it. */
+static bool stays_down(const struct placing *placing)
+{
+	if (placing->service->once || placing->service->schedule || !placing->head->n_slots)
+		return false;
+	for (size_t i = 0; i < placing->head->n_slots; i++)
+		if (!is_drained(placing->planning, placing->head->slots[i].machine))
+			return false;
+	return volume_binding(placing) || service_stays_bound(placing->service) ||
+	       placing->service->update == UPDATE_STOP_FIRST;
+}
+
+/* A move restarts the dependents of a service. One that stops first still serves now, but may not
+ * start again while another of its dependencies is down. Returns that reason, or NULL. */
+static char *endangers_dependent(const struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+
+	for (size_t i = 0; !stays_down(placing) && i < planning->n_placings; i++) {
+		const struct placing *dependent = &planning->placings[i];
+		char *const *names = dependent->service->depends_on;
+
+		if (dependent->update != UPDATE_STOP_FIRST || dependent->service->once ||
+		    dependent->service->schedule || !dependent->head->n_slots ||
+		    stays_down(dependent) || !strv_contains(names, placing->service->name))
+			continue;
+		for (; *names; names++)
+			if (stays_down(plan_placing(planning, *names)))
+				return xasprintf(
+					"service %s would have to stop, and may not start again "
+					"without service %s",
+					dependent->service->name, *names);
+	}
+	return NULL;
+}
+
 /* Returns why a heal keeps a slot wherever it could go, or NULL. The caller owns both results. */
 static char *heal_keeps(const struct placing *placing, const struct slot *slot, char **ret_hint)
 {
@@ -188,6 +224,12 @@ static char *heal_keeps(const struct placing *placing, const struct slot *slot, 
 			xasprintf("if the machine does not return, run `ployzctl machine drain %s`",
 				  slot->machine);
 		return xstrdup("the service is global, so the slot belongs to its machine");
+	}
+	held = endangers_dependent(placing);
+	if (held) {
+		*ret_hint = xasprintf("if the machine does not return, run `ployzctl failover %s`",
+				      slot->machine);
+		return held;
 	}
 	if (!relocation->only || strv_contains(relocation->only, service->name))
 		return NULL;

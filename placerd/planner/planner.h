@@ -279,7 +279,7 @@ void volumes_check(struct planning *planning);
 void volumes_plan(struct planning *planning);
 /* Whether the commit would record a new volume, or a volume's new machine. */
 bool volumes_change(const struct planning *planning);
-/* Like services_shared_path(), but NULL for global services and in the namespace `system`. */
+/* Calls services_binding_path() for the service and another one. */
 const char *volume_shared_path(const struct placing *placing, const struct service *other);
 /* Returns why the service stays with `path`, and the next step. The caller owns both. */
 char *volume_explain_path(const struct placing *placing, const char *path, char **ret_hint);

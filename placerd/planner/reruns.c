@@ -60,11 +60,11 @@ static int64_t data_epoch(const struct planning *planning, const struct fill *fi
 	return ancestry_first_epoch(fill->generation);
 }
 
-/* An older version records no epoch. The service has then run at the latest when its oldest
- * instance was started. */
+/* Returns the epoch of the service's last run, or INT64_MAX if that is not known. An older version
+ * records none; the service has then run at the latest when its oldest instance was started. */
 static int64_t run_epoch(const struct placing *placing)
 {
-	int64_t epoch = placing->planning->input->head->epoch;
+	int64_t epoch = INT64_MAX;
 
 	if (placing->head->ran_epoch)
 		return placing->head->ran_epoch;
@@ -110,17 +110,38 @@ static const char *find_older(const struct placing *placing)
 	return found;
 }
 
-/* Whether the manifest shows that the service works on other volumes than this one. */
-static bool uses_other_data(const struct placing *placing, const char *volume)
+static bool reaches_any(const struct placing *placing)
 {
 	const struct manifest *manifest = placing->planning->input->manifest;
 
-	if (reaches(placing, volume))
-		return false;
 	for (size_t i = 0; i < manifest->n_volumes; i++)
 		if (reaches(placing, manifest->volumes[i].name))
 			return true;
 	return false;
+}
+
+/* Whether a failover starts the service afresh, because all its state was in lost containers. */
+static bool starts_afresh(const struct placing *placing)
+{
+	const struct failover_terms *failover = placing->planning->input->failover;
+
+	if (!failover || !placing->head || volume_binding(placing))
+		return false;
+	for (size_t i = 0; i < placing->head->n_slots; i++)
+		if (!strv_contains(failover->machines, placing->head->slots[i].machine) ||
+		    has_finished(placing, &placing->head->slots[i]))
+			return false;
+	return placing->head->n_slots;
+}
+
+/* Returns such a service (borrowed) on which this one depends, or NULL. A broker without a volume
+ * has lost the topics that a finished service has created. */
+static const char *find_emptied(const struct placing *placing)
+{
+	for (char **name = placing->service->depends_on; name && *name; name++)
+		if (starts_afresh(plan_placing(placing->planning, *name)))
+			return *name;
+	return NULL;
 }
 
 /* --- the decision */
@@ -145,7 +166,7 @@ static bool is_concerned(const struct placing *placing)
 }
 
 /* Every deploy repeats a pre_deploy command, so that is safe on any data. A service that runs once
- * may be an import, which must not be repeated on data that has it. */
+ * may be an import, which must not be repeated on data that has it, or may have it. */
 static bool must_repeat(const struct placing *placing)
 {
 	const char *volume = NULL;
@@ -155,7 +176,13 @@ static bool must_repeat(const struct placing *placing)
 	if (placing->head->unmigrated)
 		return true;
 	volume = find_older(placing);
-	return volume && !(placing->service->once && uses_other_data(placing, volume));
+	if (!placing->service->once)
+		return volume;
+	if (run_epoch(placing) == INT64_MAX)
+		volume = NULL;
+	if (reaches_any(placing))
+		return volume && reaches(placing, volume);
+	return volume || find_emptied(placing);
 }
 
 void reruns_find(struct planning *planning)
@@ -214,8 +241,14 @@ static bool mark_rows(const struct placing *placing)
 
 		if (row->action == SLOT_REMOVE || !streq(row->service, placing->service->name))
 			continue;
-		if (row->action != SLOT_KEEP)
-			row->finished = !reruns_replace(placing) && stays_finished(placing, row);
+		if (row->action != SLOT_KEEP && !reruns_replace(placing) &&
+		    stays_finished(placing, row)) {
+			_cleanup_free_ char *why = row->why;
+
+			row->finished = true;
+			row->why = xasprintf("%s; it has finished, so its process is not started",
+					     why);
+		}
 		if (placing->service->pre_deploy && !placing->service->once)
 			runs |= is_wanted(placing) && !row->stays;
 		else
@@ -224,13 +257,27 @@ static bool mark_rows(const struct placing *placing)
 	return runs;
 }
 
-static void warn(const struct placing *placing, const char *volume, bool runs)
+/* Returns why the service's last run may be missing, or NULL. The caller owns the result. */
+static char *why_missing(const struct placing *placing)
+{
+	const bool finished = has_finished(placing, placing->head->slots);
+	const char *volume = finished || placing->service->pre_deploy ? find_older(placing) : NULL;
+	const char *emptied = finished ? find_emptied(placing) : NULL;
+
+	if (volume)
+		return xasprintf("the data of volume %s %s older than its last run", volume,
+				 run_epoch(placing) == INT64_MAX ? "may be" : "is");
+	if (emptied)
+		return xasprintf("service %s has no volume, and starts afresh", emptied);
+	if (is_wanted(placing))
+		return xstrdup("an earlier failover could not complete it");
+	return NULL;
+}
+
+static void warn(const struct placing *placing, const char *why, bool runs)
 {
 	const struct service *service = placing->service;
 	const char *what = service->pre_deploy ? ": its pre_deploy command" : "";
-	_cleanup_free_ char *why =
-		volume ? xasprintf("the data of volume %s is older than its last run", volume)
-		       : xstrdup("an earlier failover could not complete it");
 	_cleanup_free_ char *command =
 		migration_command(placing->planning->plan->ns, service->name, service->pre_deploy);
 
@@ -246,14 +293,13 @@ static void warn(const struct placing *placing, const char *volume, bool runs)
 
 void reruns_plan(const struct placing *placing)
 {
-	const char *volume = NULL;
+	_cleanup_free_ char *why = NULL;
 	bool runs = false;
 
 	if (!is_concerned(placing) || placing->planning->plan->n_refusals)
 		return;
 	runs = mark_rows(placing);
-	if (placing->service->pre_deploy || has_finished(placing, placing->head->slots))
-		volume = find_older(placing);
-	if (volume || is_wanted(placing))
-		warn(placing, volume, runs);
+	why = why_missing(placing);
+	if (why)
+		warn(placing, why, runs);
 }

@@ -235,15 +235,20 @@ void slots_place(struct placing *placing)
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
-/* Whether a service that has run once is replaced together with one that it follows. A heal and the
- * restarts after it never do that. In a failover or a restore, reruns.c decides. */
-static bool repeats_once(const struct plan_input *input)
+/* Whether a service that has run once is replaced together with one that it follows. That needs an
+ * operator's order, which neither a heal nor the restart after another deploy is. In a failover or
+ * a restore, reruns.c decides. */
+static bool repeats_once(const struct planning *planning)
 {
-	const struct relocation *relocation = input->relocation;
+	const struct plan_input *input = planning->input;
 
-	if (relocation)
-		return !relocation->heal && !relocation->yields;
-	return !input->n_fills && !input->failover;
+	if (!input->relocation)
+		return !input->n_fills && !input->failover;
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (relocation_restarts(input->relocation, planning->placings[i].service->name) &&
+		    followers_are_pending(&planning->placings[i]))
+			return false;
+	return !input->relocation->heal && !input->relocation->yields;
 }
 
 /* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
@@ -274,7 +279,7 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 		return;
 	}
 	/* A job that has finished uses no address any more. */
-	if (!down && (!placing->service->once || !repeats_once(planning->input)) &&
+	if (!down && (!placing->service->once || !repeats_once(planning)) &&
 	    host_instance(host, slot->instance)->finished)
 		return;
 	if (followers_defer(placing, host_instance(host, slot->instance)))

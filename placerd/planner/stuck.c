@@ -222,6 +222,14 @@ static bool stays_down(const struct planning *planning, const char *service)
 	return any;
 }
 
+static bool starts_process(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].finished && streq(plan->slots[i].service, service))
+			return false;
+	return plan_starts(plan, service);
+}
+
 void stuck_warn(struct planning *planning)
 {
 	for (size_t i = 0; i < planning->n_placings; i++) {
@@ -229,7 +237,7 @@ void stuck_warn(struct planning *planning)
 
 		for (char **other = service->depends_on; other && *other; other++)
 			if (stays_down(planning, *other) &&
-			    plan_starts(planning->plan, service->name))
+			    starts_process(planning->plan, service->name))
 				plan_warn(planning, WARNING_DEPENDENCY_UNCHECKED,
 					  OBJECT_OF(service->name, *other), NEXT_NONE,
 					  "service %s starts without waiting for service %s, which "

@@ -449,10 +449,7 @@ void volumes_check(struct planning *planning)
 
 const char *volume_shared_path(const struct placing *placing, const struct service *other)
 {
-	if (privileges_unlimited(placing->planning->plan->ns) ||
-	    placing->service->replicas == REPLICAS_GLOBAL || other->replicas == REPLICAS_GLOBAL)
-		return NULL;
-	return services_shared_path(placing->service, other);
+	return services_binding_path(placing->planning->plan->ns, placing->service, other);
 }
 
 char *volume_explain_path(const struct placing *placing, const char *path, char **ret_hint)

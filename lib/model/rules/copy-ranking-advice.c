@@ -3,6 +3,7 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/rules/copy-ranking.h"
+#include "lib/model/rules/mounts.h"
 #include "lib/model/rules/move-check.h"
 
 char *copy_ranking_describe(const struct ranked_copy *choice)
@@ -126,9 +127,16 @@ static char *offer_of(const struct copy_search *s, const struct ranked_copy *cho
 	    copy_ranking_is_readable(choices)) {
 		_cleanup_free_ char *command =
 			xasprintf("ployzctl failover %s", s->record->machine);
+		const char *path = services_left_path(s->manifest, s->volume);
 
 		note_offered(s, (char *[]){ command, NULL });
-		strbuf_printf(&text, "run `%s`", command);
+		if (path)
+			strbuf_printf(
+				&text,
+				"run `%s --leave-paths`, which leaves the contents of %s behind",
+				command, path);
+		else
+			strbuf_printf(&text, "run `%s`", command);
 		put_silent_standby(&text, s);
 		return strbuf_steal(&text);
 	}

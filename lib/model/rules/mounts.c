@@ -3,6 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/manifest/path.h"
+#include "lib/model/manifest/privileges.h"
 
 bool mount_path_is_within(const char *path, const char *top)
 {
@@ -40,12 +41,35 @@ const char *services_shared_path(const struct service *a, const struct service *
 	return NULL;
 }
 
+const char *services_binding_path(const char *ns, const struct service *a, const struct service *b)
+{
+	if (privileges_unlimited(ns) || a->replicas == REPLICAS_GLOBAL ||
+	    b->replicas == REPLICAS_GLOBAL)
+		return NULL;
+	return services_shared_path(a, b);
+}
+
 bool services_mount(const struct manifest *manifest, const char *volume)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
 		if (service_mounts(&manifest->services[i], volume))
 			return true;
 	return false;
+}
+
+const char *services_left_path(const struct manifest *manifest, const char *volume)
+{
+	for (size_t i = 0; manifest && i < manifest->n_services; i++)
+		for (size_t j = 0;
+		     service_mounts(&manifest->services[i], volume) && j < manifest->n_services;
+		     j++) {
+			const char *path = services_binding_path(
+				manifest->ns, &manifest->services[i], &manifest->services[j]);
+
+			if (path)
+				return path;
+		}
+	return NULL;
 }
 
 bool service_writes(const struct service *service, const char *volume)

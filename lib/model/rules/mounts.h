@@ -11,8 +11,13 @@ bool mount_path_is_within(const char *path, const char *top);
 /* Returns a host path of `a` (borrowed) that overlaps one of `b`, if either may write to it;
  * otherwise NULL. The services may be the same. Sockets are ignored. */
 const char *services_shared_path(const struct service *a, const struct service *b);
+/* The same, but NULL for global services and in the namespace `system`. */
+const char *services_binding_path(const char *ns, const struct service *a, const struct service *b);
 bool host_path_holds_data(const char *path); /* false for NULL */
 bool services_mount(const struct manifest *manifest, const char *volume);
+/* Returns a host path (borrowed) with data that a service of this volume would leave behind in a
+ * failover, or NULL. `manifest` may be NULL. */
+const char *services_left_path(const struct manifest *manifest, const char *volume);
 bool service_writes(const struct service *service, const char *volume);
 /* Whether the service can write to this volume, and the manifest makes it exclusive. */
 bool service_writes_exclusive(const struct manifest *manifest, const struct service *service,

@@ -1,6 +1,7 @@
 /* Lists what is protected and what is not, each with its command (pure decision). */
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/bound.h"
+#include "lib/model/rules/mounts.h"
 #include "ployzctl/automation/protect/protect.h"
 
 #define NEXT_PROTECT "run `ployzctl protect`"
@@ -180,6 +181,18 @@ static void add_engines(const struct listing *l)
 
 /* --- data */
 
+static char *failover_step(const struct listing *l, const struct standby_site *site)
+{
+	const struct release *release = map_get(&l->status->workload.releases, site->ns);
+	const char *path = services_left_path(release ? release->manifest : NULL, site->volume);
+
+	if (!path)
+		return xstrdup(NEXT_FAILOVER);
+	return xasprintf("if its machine dies, run `ployzctl failover MACHINE --leave-paths`; the "
+			 "host path %s has no copy",
+			 path);
+}
+
 static void add_standby(const struct listing *l, const char *object,
 			const struct standby_site *site, const struct timetable_row *row)
 {
@@ -195,7 +208,7 @@ static void add_standby(const struct listing *l, const char *object,
 		add(l, object, true,
 		    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age,
 			      row->name, times),
-		    xstrdup(NEXT_FAILOVER));
+		    failover_step(l, site));
 	else
 		add(l, object, false, xstrdup("it has no standby yet"),
 		    xasprintf("run `ployzctl schedule run %s`", row->name));

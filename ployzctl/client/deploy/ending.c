@@ -321,6 +321,16 @@ static bool has_ports(const struct manifest *manifest)
 	return false;
 }
 
+/* Repeats these warnings of a restore's plan, because its site may now fail. */
+static void print_migrations(const struct deploy_task *task)
+{
+	_cleanup_(strv_freep) char **lines = NULL;
+
+	add_migrations(task, &lines);
+	for (char **line = lines; line && *line; line++)
+		terminal_line(stderr, "warning: %s", *line);
+}
+
 void ending_print(const struct deploy_task *task, const struct deploy *record, char *const *absent)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -328,6 +338,8 @@ void ending_print(const struct deploy_task *task, const struct deploy *record, c
 
 	if (!task->failover && outcome_awaits(record, absent))
 		print_clean_up(record);
+	if (!task->failover && !(fit_is_screen(stdout) && is_failover(task->plan)))
+		print_migrations(task);
 	if (!fit_is_screen(stdout) || ctl->signalled || ctl->ended)
 		return;
 	if (task->failover || is_failover(task->plan))

@@ -170,7 +170,7 @@ void risk_print_loss(FILE *to, const struct risk_loss *loss)
 	}
 	terminal_line(to,
 		      "%s %s:", loss->commands[1] ? "these commands bring" : "this command brings",
-		      loss->complete ? "everything back" : "back all that can return");
+		      loss->complete ? "everything back" : "a part back");
 	for (char **command = loss->commands; *command; command++)
 		terminal_line(to, "  %s", *command);
 }

@@ -481,7 +481,7 @@ static int conclude(struct heal *heal)
 	return code;
 }
 
-/* --- --await-schedule */
+/* --- the wait in a shutdown */
 
 static void take_schedule(const struct stream_entry *entry, void *timetable)
 {

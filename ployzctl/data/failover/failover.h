@@ -76,8 +76,8 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_re
 /* --- pages.c */
 
 /* Adds a line for each site and migration that does not work in the namespaces that have got their
- * deploy. If `patient`, a failing page is requested again for some time. */
-int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool patient, char ***faults);
+ * deploy. With `retries`, a failing page is requested again for some time. */
+int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool retries, char ***faults);
 
 /* --- deploy.c */
 

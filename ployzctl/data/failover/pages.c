@@ -104,7 +104,7 @@ static void add_pages(struct ployzctl *ctl, const struct head *head,
 	}
 }
 
-int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool patient, char ***faults)
+int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool retries, char ***faults)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
@@ -125,7 +125,7 @@ int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool patie
 		if (code)
 			return code;
 		add_pages(ctl, at->head, release->manifest, agreed->machines,
-			  patient && migrated ? until_usec : 0, faults);
+			  retries && migrated ? until_usec : 0, faults);
 	}
 	return 0;
 }

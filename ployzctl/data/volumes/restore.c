@@ -298,6 +298,12 @@ static int refuse_without_snapshot(const struct restore *restore, const struct r
 	const char *ns = revision->content->ns;
 	_cleanup_free_ char *hint = NULL;
 
+	if (!failed && lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS))
+		return session_refuse(
+			FAILURE_NOT_FOUND,
+			"start the machines that do not answer, and " NEXT_REPEAT,
+			"cannot %s: no machine that answers has a snapshot of that revision",
+			restore->what);
 	if (!failed)
 		return not_found(restore, ns, NULL,
 				 "no deploy with `snapshot: before-deploy` has left a snapshot of "

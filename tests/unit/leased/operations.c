@@ -37,7 +37,7 @@ static const struct row {
 	{ "drain", RELOCATION, "", "redeploys", AGAIN },
 	{ "rebalance", RELOCATION, "", "redeploys", AGAIN },
 	{ "heal", RELOCATION, "", "redeploys", AGAIN },
-	{ "restart", RELOCATION, "", "redeploys", AGAIN },
+	{ "restart", RELOCATION, "", "redeploys", LATER },
 	{ "volume-rm", CHANGE, NULL, "", AGAIN },
 	{ "volume-adopt", CHANGE, NULL, "adopts", AGAIN },
 	{ "volume-import", CHANGE, NULL, "adopts imports", AGAIN },

@@ -4,6 +4,8 @@
 /* clang-format off */
 #define COMMAND ",\"pre_deploy\":{\"command\":[\"m\"]}"
 #define ONCE ",\"once\":true"
+#define SITE ",\"mounts\":[{\"volume\":\"data\",\"target\":\"/d\",\"readonly\":true}],\"ports\":{\"http\":{\"port\":80}}," \
+	"\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[\"a.test\"]}}]"
 #define SHOP(web, db) "{\"namespace\":\"shop\",\"volumes\":{\"data\":{}},\"services\":{\"db\":{\"image\":\"w:2\"," \
 	"\"mounts\":[{\"volume\":\"data\",\"target\":\"/d\"}]" db "},\"web\":{\"image\":\"w:2\"" web "}}}"
 #define BEFORE(web) "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\",\"services\":[{\"name\":\"db\"}," \
@@ -42,6 +44,10 @@ static const struct script_row rows[] = {
 	  "enter start\nsent m2 agentd.start\nunsent agentd.run\nstate runs 2" },
 	{ "a database waits for its own command, which waits for nothing",
 	  FAILOVER(SHOP("", COMMAND), FILLS("\"db\"", KEPT("")), ""), "enter start\n> m1 agentd.run\n>" },
+	{ "a site with a volume waits for the database", FAILOVER(SHOP(COMMAND SITE, ""), FILLS("\"web\"", NEW("")), ""),
+	  DB_READY "> m2 agentd.run" },
+	{ "also if that has a command", FAILOVER(SHOP(COMMAND SITE, COMMAND), FILLS("\"db\",\"web\"", NEW("")), ""),
+	  "enter start\n> m1 agentd.run\n>" },
 	{ "a database that depends on the migration starts after it",
 	  FAILOVER(SHOP(ONCE, ",\"depends_on\":[\"web\"]"), FILLS("\"web\"", NEW("")), ""), "enter start\n> m2 agentd.start\n>" },
 	{ "a service that runs once waits for the database", REPEATS(ONCE, NEW("")),

@@ -13,6 +13,9 @@
 #define APP(more) SHOP(SERVICE("app", more) "," SERVICE("db", MOUNTS("data")), "'data':{}")
 #define WITH_KV(more) SHOP(SERVICE("app", more) "," SERVICE("db", MOUNTS("data")) "," \
 	SERVICE("kv", MOUNTS("more")), "'data':{},'more':{}")
+#define BROKER_AND(more, needs) SHOP(SERVICE("app", ",'depends_on':['mq'" needs "]" more) "," SERVICE("db", MOUNTS("data")) "," \
+	SERVICE("mq", ""), "'data':{}")
+#define BROKER(more) BROKER_AND(more, "")
 #define ALONE(more) SHOP(SERVICE("app", MOUNTS("data") more), "'data':{}")
 #define KEPT "app.0@m2=ready db.0@m1"
 #define LOST "app.0@m1 db.0@m1"
@@ -51,6 +54,11 @@ static const struct rerun_row {
 	{ "an older agentd would run it", APP(ONCE), LOST, "ran=5 old", "start; service-runs-again" },
 	{ "it prepares the host path of another machine", ALONE(ONCE), "app.0@m1", "ran=5 path leave", "start creates; service-runs-again" },
 
+	{ "it runs if its dependency has no volume and was lost", BROKER(ONCE), KEPT " mq.0@m1", "ran=5", "replace" REPEATED },
+	{ "not if that still runs", BROKER(ONCE), LOST " mq.0@m2=ready", "ran=5", "start finished" },
+	{ "it is named if it may also have written to a volume", BROKER_AND(ONCE, ",'db'"), LOST " mq.0@m1", "ran=5", "start finished" NAMED },
+	{ "and so is a seed", BROKER(SEED), LOST " mq.0@m1", "ran=5 finished", "start finished" NAMED },
+
 	{ "a seed is named", APP(SEED), KEPT, "finished", "keep" NAMED },
 	{ "and leaves the lost machine without a run", APP(SEED), LOST, "finished", "start finished" NAMED },
 	{ "also with the volume", ALONE(SEED), "app.0@m1", "finished", "start finished" NAMED },
@@ -63,11 +71,13 @@ static const struct rerun_row {
 	{ "it does not run one that mounts the volume", ALONE(ONCE), "app.0@m2=ready", "restore", "replace finished" NAMED },
 	{ "which keeps its host path", ALONE(ONCE), "app.0@m2=ready", "restore path", "replace finished" NAMED },
 	{ "it is silent about newer data", APP(COMMAND), KEPT, "restore ran=5", "keep" },
-	{ "a rollback brings its own commands", APP(COMMAND), KEPT, "restore image", "keep" },
+	{ "a rollback brings its own commands", APP(COMMAND), KEPT, "restore image=1", "keep" },
+	{ "also those of the first service", APP(COMMAND), KEPT, "restore image=0", "keep" },
 
 	{ "an old head goes by the instance", APP(COMMAND), KEPT, "ran=0 instance=5", "keep" },
 	{ "which may be newer than the copy", APP(COMMAND), KEPT, "ran=0 instance=7", "keep" REPEATED },
-	{ "or by the last deploy", APP(COMMAND), LOST, "ran=0", "start" REPEATED },
+	{ "without one, a command is repeated", APP(COMMAND), LOST, "ran=0", "start" REPEATED },
+	{ "and a service that runs once is named", APP(ONCE), LOST, "ran=0", "start finished" NAMED },
 	{ "a backup has the epoch of its data", APP(COMMAND), KEPT, "download=8", "keep" },
 	{ "which may be unknown", APP(COMMAND), KEPT, "ran=1 download=0", "keep" REPEATED },
 	{ "a snapshot that has moved is as old as before", APP(COMMAND), KEPT, "ran=5 captured=4", "keep" REPEATED },
@@ -112,8 +122,8 @@ static void edit_service(struct rerun_case *c, const char *word, int64_t number)
 	else if (streq(word, "finished"))
 		strv_push(&c->terms->finished, xstrdup(app->slots->instance));
 	if (streq(word, "image")) {
-		free(app[1].digest);
-		app[1].digest = xstrdup("id-db:0");
+		free(app[number].digest);
+		app[number].digest = xstrdup("id-other");
 	}
 }
 
@@ -185,7 +195,6 @@ static void begin(struct rerun_case *c, const struct rerun_row *row)
 	make_world(&c->world, "m1 unreachable; m2");
 	commit(&c->world, manifest, row->running);
 	c->world.policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv']}");
-	c->world.head->epoch = 9;
 	c->world.head->services->ran_epoch = 7;
 	c->terms = from_text(&failover_terms_schema, "{'machines':['m1']}");
 	c->fills[0] = (struct fill){ .volume = (char *)"data",
