@@ -256,6 +256,7 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 {
 	struct planning *planning = placing->planning;
 	struct plan *plan = planning->plan;
+	const struct relocation *relocation = planning->input->relocation;
 	struct plan_slot kept = plan->slots[at];
 	const struct slot *slot = head_instance(planning->input->head, kept.instance, NULL);
 	struct host *host = host_find(planning, kept.machine);
@@ -268,6 +269,10 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 
 	if (planning->input->failover &&
 	    pairs_get(&planning->input->failover->skipped, kept.service))
+		return;
+	/* A machine that shuts down starts the instance again at its next boot. */
+	if (!obstacle && relocation && relocation->shutdown &&
+	    strv_contains(relocation->from, kept.machine))
 		return;
 	if (obstacle) {
 		plan_warn(planning, WARNING_SLOT_NOT_FOLLOWING,

@@ -2,6 +2,7 @@
  * whether everything is back (pure decision). */
 #include "ployzctl/data/failover/failover.h"
 
+#include "lib/model/namespace/operations.h"
 #include "lib/model/rules/http-port.h"
 
 const struct risk_deploy *consent_deploy(const struct risk_loss *loss, const char *ns)
@@ -111,6 +112,15 @@ bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***
 					      head->ns, service->name));
 	}
 	return strv_count(*lines) > before;
+}
+
+bool consent_follows_failover(const struct head *head)
+{
+	const char *verb = head->verb;
+
+	for (size_t i = head->n_earlier; i-- > 0 && operation_has(verb, TRAIT_ROUTINE);)
+		verb = head->earlier[i].verb;
+	return operation_has(verb, TRAIT_LEAVES_LOST);
 }
 
 /* A port that only seems to speak HTTP may have another protocol, so it need not answer. */

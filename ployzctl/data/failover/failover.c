@@ -212,29 +212,29 @@ static int conclude(struct failover_task *failover, int code)
 	_cleanup_(strv_freep) char **missing = NULL, **faults = NULL;
 	_cleanup_free_ char *names = machines_phrase(agreed->machines);
 	int unknown = agreed->n_deploys ? plan(failover, &after) : 0;
-	const char *hint = NULL;
+	struct risk_loss *left = NULL;
+	const char *hint = "correct these causes; the failover has committed";
 
 	if (unknown)
 		return unknown;
-	missing = consent_missing(after ? after->losses : agreed);
+	left = after ? after->losses : failover->agreed->losses;
+	missing = consent_missing(left);
 	if (missing)
 		hint = "start the machine, or correct these causes and " NEXT_REPEAT;
-	if (after)
-		unknown = pages_check(ctl, agreed, !missing, &faults);
+	unknown = pages_check(ctl, agreed->machines, !missing, &faults);
 	if (unknown)
 		return unknown;
-	for (char **fault = faults; after && fault && *fault; fault++) {
+	for (char **fault = faults; fault && *fault; fault++) {
 		strv_push(&missing, xstrdup(*fault));
-		strv_push(&after->losses->notes, xstrdup(*fault));
-		after->losses->complete = false;
+		strv_push(&left->notes, xstrdup(*fault));
+		left->complete = false;
 	}
 	if (ctl->options.json)
-		print_json(after ? after->losses : agreed);
+		print_json(left);
 	print_next_steps(ctl, agreed);
 	if (missing) {
-		session_refuse_details(FAILURE_FAILED,
-				       hint ?: "correct these causes; the failover has committed",
-				       missing, "cannot bring everything back from %s", names);
+		session_refuse_details(FAILURE_FAILED, hint, missing,
+				       "cannot bring everything back from %s", names);
 		return code ?: EXIT_FAILED;
 	}
 	if (!code)

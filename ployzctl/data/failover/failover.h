@@ -25,6 +25,8 @@ bool consent_leaves_out(const struct risk_loss *loss);
 /* Adds a line for each migration that the head's failover has not completed. Returns whether there
  * is one. */
 bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines);
+/* Whether the namespace's last revision is a failover, apart from restarts and heals. */
+bool consent_follows_failover(const struct head *head);
 /* Returns why this answer to `GET /` shows that the site is not back, or NULL. A `status` of 0
  * means no answer. The caller owns the result. */
 char *consent_page_fault(const struct service *service, int64_t port, int64_t status);
@@ -75,9 +77,9 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_re
 
 /* --- pages.c */
 
-/* Adds a line for each site and migration that does not work in the namespaces that have got their
- * deploy. With `retries`, a failing page is requested again for some time. */
-int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool retries, char ***faults);
+/* Adds a line for each site and migration that does not work after a failover, also after that of
+ * an earlier command. With `retries`, a failing page is requested again for some time. */
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults);
 
 /* --- deploy.c */
 

@@ -1,4 +1,4 @@
-/* Finds out whether the sites of a namespace work after its failover: it requests their pages, and
+/* Finds out whether the sites work after a failover: it requests their pages, and
  * looks for the migrations that have not succeeded. */
 #include "ployzctl/data/failover/failover.h"
 
@@ -104,7 +104,7 @@ static void add_pages(struct ployzctl *ctl, const struct head *head,
 	}
 }
 
-int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool retries, char ***faults)
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
@@ -112,20 +112,19 @@ int pages_check(struct ployzctl *ctl, const struct risk_loss *agreed, bool retri
 
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
-	for (size_t i = 0; i < agreed->n_deploys; i++) {
-		const struct snapshot_head *at = snapshot_head(snapshot, agreed->deploys[i].ns);
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
 		_cleanup_(release_freep) struct release *release = NULL;
-		bool migrated = false;
+		const bool migrated = !consent_add_unmigrated(head, lost, faults);
 		int code = 0;
 
-		if (!at || at->head->revision == agreed->deploys[i].revision)
+		if (!consent_follows_failover(head))
 			continue;
-		migrated = !consent_add_unmigrated(at->head, agreed->machines, faults);
-		code = filling_release(ctl, at->head, "request the pages", &release);
+		code = filling_release(ctl, head, "request the pages", &release);
 		if (code)
 			return code;
-		add_pages(ctl, at->head, release->manifest, agreed->machines,
-			  retries && migrated ? until_usec : 0, faults);
+		add_pages(ctl, head, release->manifest, lost, retries && migrated ? until_usec : 0,
+			  faults);
 	}
 	return 0;
 }

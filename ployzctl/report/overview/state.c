@@ -68,13 +68,14 @@ static void add_ports(struct overview *overview, const struct overview_service *
 
 	published_add(&list, service->ns, spec, service->machines);
 	for (size_t i = 0; i < list.n_ports; i++) {
-		const struct overview_port item = { .ns = xstrdup(service->ns),
-						    .service = xstrdup(service->name),
-						    .label = steal(list.ports[i].label),
-						    .loopback = list.ports[i].loopback,
-						    .n_machines = service->n_machines,
-						    .machines = steal(list.ports[i].machines) };
+		struct published_port *port = &list.ports[i];
+		struct overview_port item = { .ns = xstrdup(service->ns),
+					      .service = xstrdup(service->name),
+					      .loopback = port->loopback,
+					      .n_machines = service->n_machines };
 
+		item.label = steal(port->label);
+		item.machines = steal(port->machines);
 		overview_add(overview, PART_PORTS, &item,
 			     service->observed_ready < service->replicas);
 	}

@@ -81,6 +81,8 @@ said 'blog/web: its migration has not succeeded.*blog/web: it answers GET / on p
 has_lines shop.test 'schema1 once1 seed1 one schema2 once2'
 shows www.shop.test / fine
 has_finished shop/seed m2 || wrong 'the seed does not count as finished'
+exits_with 6 failover m3 --yes
+said 'blog/web: its migration has not succeeded.*status 500'
 case_result 'a failover repeats the migrations, runs no seed, and commits after a failure' "$work/out"
 
 reports deploy-migration-pending || wrong 'doctor does not report the failed migration'

@@ -109,6 +109,7 @@ static void edit_service(struct rerun_case *c, const char *word, int64_t number)
 	struct head_service *app = c->world.head->services;
 	struct probe *probe = c->world.probes[1];
 
+	assert(probe);
 	if (streq(word, "ran"))
 		app->ran_epoch = number;
 	if (streq(word, "instance"))

@@ -8,6 +8,8 @@
 #define BOTH ",'depends_on':['cache','db']"
 #define CHAIN SHOP(SERVICE("web", "") "," SERVICE("init", ",'once':true,'depends_on':['web'],'replace_with':['web']"), "")
 #define HEAL "{'from':['m1'],'heal':true}"
+#define FOLLOWS ",'depends_on':['cache'],'replace_with':['cache']"
+#define SHUTDOWN "{'from':['m3'],'heal':true,'shutdown':true}"
 #define DB_LOST "cache.0@m1 db.0@m1 web.0@m2=ready"
 #define RUNS "web.0@m2=ready init.0@m2=ready"
 
@@ -28,6 +30,10 @@ static const struct {
 	{ "nor one that is down anyway", SITE(MOUNTS("data"), BOTH PAUSES), "cache.0@m1 db.0@m1 web.0@m1", HEAL, false, "cache" },
 	{ "nor one that the move does not restart", SITE(MOUNTS("data"), ",'depends_on':['db']" PAUSES), DB_LOST, HEAL, false, "cache" },
 	{ "a drain is an operator's order", SITE(MOUNTS("data"), BOTH PAUSES), DB_LOST, "{'from':['m1']}", false, "cache" },
+	{ "nothing is replaced on a machine that shuts down", SITE("", MOUNTS("data") FOLLOWS),
+	  "cache.0@m3=ready db.0@m2=ready web.0@m3=ready", SHUTDOWN, false, "cache" },
+	{ "a follower on another machine is", SITE("", MOUNTS("data") FOLLOWS),
+	  "cache.0@m3=ready db.0@m2=ready web.0@m2=ready", SHUTDOWN, false, "cache web" },
 
 	{ "an operator's restart repeats the run that follows it", CHAIN, RUNS, "{'restart':['web']}", false, "web init" },
 	{ "the restart after a deploy does not", CHAIN, RUNS, "{'restart':['web']}", true, "web" },
@@ -42,7 +48,7 @@ int main(void)
 		_cleanup_(strv_freep) char **started = NULL;
 		_cleanup_free_ char *text = NULL;
 
-		make_world(&world, "m1 unreachable; m2");
+		make_world(&world, "m1 unreachable; m2; m3");
 		commit(&world, cases[i].manifest, cases[i].running);
 		world.head->services->slots->restart_pending = cases[i].pending;
 		for (size_t j = 0; j < world.probes[1]->n_instances; j++)

@@ -43,6 +43,26 @@ static const struct {
 	  "the next failover repeats it" },
 };
 
+static const struct {
+	const char *name, *verbs; /* oldest first */
+	bool tested;
+} history_rows[] = {
+	{ "the pages are tested after a failover", "deploy failover", true },
+	{ "also after its restarts and a heal", "failover restart heal", true },
+	{ "not after a later deploy", "failover deploy restart", false },
+	{ "nor after a heal alone", "heal", false },
+};
+
+static bool is_tested(const char *text)
+{
+	_cleanup_(strv_freep) char **verbs = strv_split(text, " ");
+	struct head_revision earlier[2] = { { .verb = verbs[0] }, { .verb = verbs[1] } };
+	const size_t last = strv_count(verbs) - 1;
+
+	return consent_follows_failover(
+		&(struct head){ .verb = verbs[last], .earlier = earlier, .n_earlier = last });
+}
+
 static char *judge_page(const char *keys, int64_t status)
 {
 	_cleanup_(manifest_freep) struct manifest *manifest = parsed(
@@ -80,5 +100,8 @@ int main(void)
 		is(found ? strstr(lines[1], "; ") + 2 : "", migration_rows[i].expected,
 		   migration_rows[i].name);
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(history_rows); i++)
+		is_int(is_tested(history_rows[i].verbs), history_rows[i].tested,
+		       history_rows[i].name);
 	return tap_done();
 }
