@@ -55,12 +55,12 @@ static const struct {
 
 static bool is_tested(const char *text)
 {
-	_cleanup_(strv_freep) char **verbs = strv_split(text, " ");
-	struct head_revision earlier[2] = { { .verb = verbs[0] }, { .verb = verbs[1] } };
-	const size_t last = strv_count(verbs) - 1;
+	_cleanup_(strv_freep) char **names = strv_split(text, " ");
+	struct head_revision earlier[2] = { { .verb = names[0] }, { .verb = names[1] } };
+	const size_t last = strv_count(names) - 1;
 
 	return consent_follows_failover(
-		&(struct head){ .verb = verbs[last], .earlier = earlier, .n_earlier = last });
+		&(struct head){ .verb = names[last], .earlier = earlier, .n_earlier = last });
 }
 
 static char *judge_page(const char *keys, int64_t status)
