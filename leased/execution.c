@@ -183,8 +183,8 @@ static void progress(struct rollout *r, struct progress *p)
 }
 
 /* Those that were not ready come last and apart, because their failure must not undo the others.
- * The restart exists before any client learns its id. It yields if its cause does, and is then
- * repeated after the other change. */
+ * The restart exists before any client learns its id. After a scheduled heal, the restart also
+ * gives way to an operator's change, and is begun again here when it has done so. */
 static void restart_followers(struct execution *ended)
 {
 	const struct rollout *r = ended->rollout;

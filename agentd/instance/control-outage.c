@@ -29,8 +29,9 @@ static bool is_in_service(const struct control *control)
 	       !fact->finished && !control->exit_seen;
 }
 
-/* The exit code is unknown, so requests wait under every policy that restarts after a failure. The
- * next inspection judges the exit. */
+/* Marks an instance unready if its process has ended while the engine is unreachable. Its exit code
+ * is unknown until the next inspection, so requests are held unless the policy never restarts it.
+ */
 void control_on_outage(void *userdata)
 {
 	static const struct instance_reason reason = {

@@ -357,7 +357,9 @@ static bool apply_running(struct control *control, const struct container_seen *
 		control->started_at ? !streq(control->started_at, seen->started_at) : restarted;
 	enum instance_state state = (enum instance_state)control->fact->state;
 
-	/* An instance that was already unready gets no new reason, which would hold requests. */
+	/* Has the gateways hold requests for a process that the engine has started again during its
+	 * outage. An instance that is unready already would otherwise not be marked as returning.
+	 */
 	if (new_process && control->events == EVENTS_MISSED)
 		control_expect_return(control);
 	control->events = EVENTS_SEEN;

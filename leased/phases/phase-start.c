@@ -115,7 +115,8 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 
-/* No candidate waits for a command that runs beside a kept instance. */
+/* Whether a pre_deploy command has not ended. The phase must wait for it separately, because no
+ * candidate does if the command belongs to a service that keeps its instances. */
 static bool has_open_run(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_runs; i++)

@@ -116,7 +116,9 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_START, c->slot->machine, &request, AGENT_USEC);
 }
 
-/* A resume carries the whole grace period, because an older agentd would keep the shortened one. */
+/* Returns the grace period for a request about the old instance; -1: its own. A restore shortens it
+ * in a stop. A resume then states the whole period, because an older agentd keeps the last value.
+ */
 static int64_t old_grace_ms(const struct rollout *r, const struct candidate *c,
 			    enum subject_id subject)
 {

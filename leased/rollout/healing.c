@@ -4,8 +4,9 @@
  * gives that one its full time afterwards. The rollout therefore fails early. */
 #include "leased/rollout/rollout.h"
 
-/* A service may take this much longer than twice the time of another one. The double time allows
- * for the second start that a failure costs the other one. */
+/* A service is slow once it has taken this long, plus twice the time in which another one became
+ * ready. Deferring it makes the other one start a second time, so a shorter wait would gain
+ * nothing. */
 #define LAG_USEC (5 * 1000000ULL)
 
 static bool is_selective(const struct rollout *r)

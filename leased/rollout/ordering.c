@@ -123,6 +123,15 @@ static void find_slow(struct rollout *r)
 	}
 }
 
+/* Whether the instance that the deploy removes has had no ports. */
+static bool was_worker(const struct rollout *r, const struct candidate *c)
+{
+	const struct head_service *before =
+		r->base ? head_service(r->base, c->slot->service) : NULL;
+
+	return before && !before->n_ports;
+}
+
 void ordering_prepare(struct rollout *r)
 {
 	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
@@ -133,8 +142,11 @@ void ordering_prepare(struct rollout *r)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct service *service = r->candidates[i]->service;
 
-		r->candidates[i]->quiet = service && !service->n_ports && !service->host_network &&
-					  !map_get(&needed, service->name);
+		if (service)
+			r->candidates[i]->quiet = !service->n_ports && !service->host_network &&
+						  !map_get(&needed, service->name);
+		else
+			r->candidates[i]->quiet = was_worker(r, r->candidates[i]);
 	}
 	for (size_t i = 0; i < r->n_runs; i++)
 		find_waiters(r, r->runs[i]);

@@ -6,9 +6,9 @@ bool reruns_has(const struct rollout *r, const struct service *service)
 	return r->request->failover && strv_contains(r->plan->migrations, service->name);
 }
 
-/* In other deploys the database already runs, so a manifest works without `depends_on`. A service
- * with a failed-over volume counts as a database if it depends on nothing, which also rules out a
- * cycle. */
+/* Treats a service as a database if it gets a failed-over volume and depends on nothing. A
+ * migration need not name its database in `depends_on`, because in other deploys that runs already.
+ */
 bool reruns_need(const struct rollout *r, const struct candidate *c)
 {
 	return r->plan->migrations && c->service && candidate_is_new(c) &&
@@ -53,7 +53,8 @@ static bool process_has_run(const struct rollout *r, const struct service *servi
 	return ran;
 }
 
-/* A run whose slots have all turned out to be unchanged is never sent. */
+/* Whether the pre_deploy command has succeeded. A command is skipped, and not sent, if the pull
+ * shows that no instance of its service changes. */
 static bool command_has_run(const struct rollout *r, const struct service *service)
 {
 	const struct run *run = run_of(r, service->name);

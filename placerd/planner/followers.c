@@ -12,8 +12,8 @@ static bool add(struct plan *plan, const char *service, bool ready)
 }
 
 /* A new instance would find a new copy of a volume by its name, and what it wrote there would be
- * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either,
- * and a heal for any bystander, unless the old instances still serve. */
+ * lost if the deploy failed. A relocation also defers a follower that is not ready, and a heal
+ * after silence defers every follower, so that the follower's failure does not undo the move. */
 bool followers_defer(const struct placing *placing, const struct instance *seen)
 {
 	struct plan *plan = placing->planning->plan;

@@ -38,8 +38,9 @@ bool paths_bind(const struct placing *placing, const struct slot *slot)
 	return placing->path && !leaves_paths(placing) && stuck_placement_holds(placing, slot);
 }
 
-/* A failover may itself have changed the `placement`, so that change is no consent there. Its
- * report has only the message of a refusal, which therefore includes the step. */
+/* In a failover, a changed `placement` does not free the service from its path, because the
+ * failover may have made that change. The step is then part of the message, because `risk` and
+ * `failover` show no hints. */
 bool paths_refuse_failover(const struct placing *placing)
 {
 	const struct failover_terms *failover = placing->planning->input->failover;

@@ -30,7 +30,7 @@ static const struct instance *instance_of(const struct placing *placing, const s
 	return host ? host_instance(host, slot->instance) : NULL;
 }
 
-/* A commit waits for the end of a service that runs once. */
+/* A committed service with `once` has always finished, because its commit has waited for that. */
 static bool has_finished(const struct placing *placing, const struct slot *slot)
 {
 	const struct failover_terms *failover = placing->planning->input->failover;

@@ -73,7 +73,8 @@ static void check_namespace(struct scenario *scenario, struct namespace_view *vi
 	_cleanup_(risk_loss_freep) struct risk_loss *loss = codec_new(&risk_loss_schema);
 
 	failover_begin(&failover, scenario, view);
-	/* A standby is usable also if its failover needs that option. */
+	/* Plans with --leave-paths, so that a host path does not make a standby count as unusable.
+	 */
 	failover.terms.leave_paths = true;
 	volumes_rank(&failover);
 	volumes_choose(&failover);

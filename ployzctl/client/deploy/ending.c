@@ -250,7 +250,8 @@ static void note_routes_without_host(const struct deploy_task *task)
 				      "another machine");
 }
 
-/* The plan also names finished services that are no migrations, and that no site needs. */
+/* Adds the plan's warnings about migrations that do not run. It skips those about other finished
+ * services, such as seeds, because a site works without them. */
 static void add_migrations(const struct deploy_task *task, char ***doubts)
 {
 	for (size_t i = 0; i < task->plan->n_warning_details; i++) {

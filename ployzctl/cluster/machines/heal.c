@@ -28,7 +28,7 @@ const struct verb_options options_heal = { rows, sizeof(struct heal_options), NU
 struct heal {
 	struct ployzctl *ctl;
 	uint64_t limit_usec;
-	bool leaves;	    /* the session's machine shuts down, whatever its facts say yet */
+	bool leaves;	    /* --await-schedule: the session's machine counts as shutting down */
 	struct drain drain; /* `relocation.from`: those that have reached the limit or shut down */
 	struct drain globals; /* starts the missing instances of global services */
 	struct map heads;

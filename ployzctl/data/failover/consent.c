@@ -87,7 +87,7 @@ bool consent_leaves_out(const struct risk_loss *loss)
 	return false;
 }
 
-/* `restart` refuses a service that still has a slot on a lost machine. */
+/* Advises `restart` only for a service that is back, because that verb refuses a lost slot. */
 bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines)
 {
 	const size_t before = strv_count(*lines);

@@ -5,6 +5,8 @@
 /* clang-format off */
 #define SHOP "{\"namespace\":\"shop\",\"volumes\":{\"data\":{}},\"services\":{\"web\":{\"image\":\"w:1\"}," \
 	"\"db\":{\"image\":\"d:1\",\"ports\":{\"sql\":{\"port\":5}},\"mounts\":[{\"volume\":\"data\",\"target\":\"/d\"}]}}}"
+#define SITE "{\"namespace\":\"shop\",\"volumes\":{\"data\":{}},\"services\":{\"db\":{\"image\":\"d:1\",\"ports\":{\"sql\":{\"port\":5}}," \
+	"\"routes\":[{\"tcp\":{\"port\":\"sql\",\"listen\":5000}}],\"mounts\":[{\"volume\":\"data\",\"target\":\"/d\"}]}}}"
 #define COMMITTED(name, grace, machine) "{\"name\":\"" name "\",\"stop_grace\":\"" grace "\",\"slots\":[{" \
 	"\"slot\":0,\"instance\":\"shop." name ".0.d1\",\"machine\":\"" machine "\"}]}"
 #define SHOP_HEAD "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\",\"release\":9,\"services\":[" \
@@ -35,6 +37,10 @@ static const struct script_row rows[] = {
 	  IS("m2", "web", "stopped") "unsent agentd.start\nsent volume.seal" },
 	{ "so does one that is removed", WITH_WEB("remove"),
 	  "enter seal\n" DB_STOPS WEB_STOPS "unsent volume.seal\n" IS("m2", "web", "stopped") "sent volume.seal" },
+	{ "a worker that is removed stops before the pause",
+	  { .manifest = SITE, .head = SHOP_HEAD, .plan = PLAN_WITH(FILL, "," OLD_ROW("web", "remove", "m2")) },
+	  "enter lock\n> m1 agentd.lock\n> m2 agentd.lock\n< m1 lock {\"instances\":[" INSTANCE("shop.db.0.d1", "ready") "]}\n"
+	  "enter seal\n> m2 agentd.drain\n>\n" WEB_STOPS "unsent m1 agentd.drain\n" IS("m2", "web", "stopped") "sent m1 agentd.drain" },
 	{ "its connections get no more", WITH_WEB("remove"),
 	  "enter seal\n< m2 drain " STATE("shop.web.0.d1", "draining") "\nsent \"wait_ms\":10000" },
 	{ "a failed restore resumes it with its own grace period", WITH_WEB("remove"),
