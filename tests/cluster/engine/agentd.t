@@ -524,19 +524,24 @@ like "$out" 'ENGINE' 'nor removed'
 is "$(sequence)" "$last" 'but no fact has changed'
 engine_api POST "/containers/$id/kill?signal=KILL" >"$work/out"
 relay_start
-# Podman has no restart policy that agentd could use, so agentd restarts exited containers itself.
+# Podman has no restart policy that agentd could use, so agentd restarts exited containers itself. So it does with Docker
+# after an outage, because a dockerd that starts after a crash stops the containers in the same way.
 case $DOCKER_HOST in
 *podman*) killed='failed ready' ;;
-*) killed=failed ;;
+*) killed=ready ;;
 esac
 again() {
 	case " $killed " in
 	*" $(fact "$id" state) "*) ;;
 	*) return 1 ;;
 	esac
-	status_says '"reachable":true' && [ "$(sequence)" -gt "$last" ]
+	status_says '"reachable":true' && [ "$(sequence)" -gt "$last" ] && fact "$id" ended | grep -q 137
 }
 ok 'it is back: what it did meanwhile is seen' within 15 again
+if [ "$killed" = ready ]; then
+	engine_api POST "/containers/$id/kill?signal=KILL" >"$work/out"
+	ok 'without an outage, a container that is killed from outside stays stopped' within 15 fact_is "$id" state failed
+fi
 engine_api POST "/containers/$id/start" >"$work/out"
 ok 'and what it does from then on' within 15 fact_is "$id" state ready
 is "$(grep -c 'cannot reach the container engine' "$work/agentd.log")" 1 'that it was away was logged once'
