@@ -21,8 +21,9 @@ char *copy_ranking_describe(const struct ranked_copy *choice)
 		return xstrdup("the unrecorded copy");
 	if (copy_ranking_is_leftover(choice->copy))
 		return xstrdup("the copy of a failed attempt");
-	return xstrdup(choice->ancestry == ANCESTRY_ANCESTOR ? "the data from before the move"
-							     : "the replaced copy");
+	return xstrdup(choice->ancestry == ANCESTRY_ANCESTOR
+			       ? "the data from before a move or restore"
+			       : "the replaced copy");
 }
 
 char *copy_ranking_adoption(const char *machine, const struct volume_copy *copy)

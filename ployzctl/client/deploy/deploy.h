@@ -213,6 +213,8 @@ struct follow_chain *follow_chain_submit_or_attach(struct ployzctl *ctl,
 						   const struct follow_options *options,
 						   follow_fn fn, void *userdata);
 const struct follow *follow_chain_first(const struct follow_chain *chain);
+/* The exit code does not show this if the deploy has also left a clean-up. */
+bool follow_chain_restart_failed(const struct follow_chain *chain);
 void follow_chain_free(struct follow_chain *chain);
 /* Submits the request, and blocks until its chain ends. Returns the exit code. *ret_record, which
  * the caller owns, is the last record received, or NULL; `ret_record` may be NULL. */

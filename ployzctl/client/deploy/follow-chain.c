@@ -18,6 +18,7 @@ struct follow_chain {
 	struct follow **restarts;
 	size_t n_restarts;
 	struct followers followers;
+	bool restart_failed;
 	int code; /* the result so far */
 };
 
@@ -60,13 +61,15 @@ static void on_restarted(int exit_code, const struct deploy *own, void *userdata
 	if (exit_code == EXIT_LEASE_HELD && own && own->next_deploy)
 		exit_code = EXIT_DONE;
 	/* A restart after a failover commits, and inherits the pending clean-up. */
-	if (exit_code && !(own && own->changed))
+	if (exit_code && !(own && own->changed)) {
+		chain->restart_failed = true;
 		for (char **service = chain->followers.current; service && *service; service++)
 			terminal_line(
 				stderr,
 				"ployzctl: deploy %s is committed, but the restart after it has "
 				"failed; correct that, then run `ployzctl restart %s/%s`",
 				record->deploy, record->ns, *service);
+	}
 	if (code_of(chain, exit_code, own) && !chain->code)
 		chain->code = EXIT_NO;
 	follow_next(chain, own);
@@ -168,6 +171,11 @@ struct follow_chain *follow_chain_submit_or_attach(struct ployzctl *ctl,
 const struct follow *follow_chain_first(const struct follow_chain *chain)
 {
 	return chain->first;
+}
+
+bool follow_chain_restart_failed(const struct follow_chain *chain)
+{
+	return chain->restart_failed;
 }
 
 void follow_chain_free(struct follow_chain *chain)

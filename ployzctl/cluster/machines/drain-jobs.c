@@ -161,6 +161,7 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 
 	if (!failure)
 		take_record(job, record);
+	job->restart_failed |= follow_chain_restart_failed(job->follow);
 	end(job, failure);
 	job->exit_code = exit_code;
 	free(steal(job->deploy));

@@ -30,6 +30,7 @@ struct drain_job {
 	struct failure refusal; /* why no volume may move */
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */
+	bool restart_failed;	/* a commit's followers have not been restarted */
 	struct waiting waiting;
 	bool displaced; /* a scheduled heal has met another change of the namespace */
 	struct heal_attempts attempts;

@@ -265,7 +265,7 @@ static int exit_code(const struct drain_job *job)
 	for (size_t i = 0; job->plan && i < job->plan->n_slots; i++)
 		if (is_unhealed(job, &job->plan->slots[i]))
 			return EXIT_NO;
-	return EXIT_DONE;
+	return job->restart_failed ? EXIT_NO : EXIT_DONE;
 }
 
 /* --- clean-ups */

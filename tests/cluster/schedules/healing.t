@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 80 s; needs: clients
+# test: long, 110 s; needs: clients
 # The scheduled `heal` of a protected cluster with real engines: what it leaves, services that do not start, an operator's
 # command meanwhile, and announced shutdowns.
 . tests/lib/tap.sh
@@ -48,6 +48,10 @@ has_succeeded() {
 	[ "$(last_run exit_code)" = 0 ]
 }
 
+has_failed() {
+	[ "$(last_run exit_code)" = 1 ]
+}
+
 holds_lease() {
 	ctl --json lease ls | jq -es 'any(.. | objects; .verb == "heal" and .state == "held")' >/dev/null
 }
@@ -93,6 +97,26 @@ case_result 'the heal continues, and the finished service stays without a failur
 turn_on m3
 within 120 is_healthy || wrong 'the cluster does not recover'
 succeeds ns rm shop --yes
+
+for permitted in m3 'm2, m3'; do
+	cat >"$work/chain.yaml" <<-END
+	namespace: shop
+	services:
+	  cache: {image: $image, pull: never, stop_grace: 1s, command: [/bin/testsvc], placement: {machines: [$permitted]}}
+	  user: {image: $image, pull: never, stop_grace: 1s, command: [/gate/testsvc], placement: {machines: [m1]},
+	    depends_on: [cache], mounts: [{bind: $work/gate, target: /gate, readonly: true}]}
+	END
+	succeeds deploy -f "$work/chain.yaml"
+done
+rm "$work/gate/testsvc"
+turn_off m3
+within 90 has_on shop m2 cache || wrong "the slots are: $(head_has shop)"
+within 60 has_failed || wrong "$(ctl schedule show protect-heal)"
+case_result 'a heal fails if a dependent service cannot restart'
+
+turn_on m3
+commits ns rm shop --yes
+within 120 all_answer || wrong 'the machine does not return'
 deploy_on site m2
 announce m2
 announce m3

@@ -101,7 +101,7 @@ for verb in 'ps blog' doctor; do
 	# shellcheck disable=SC2086 # a list of words
 	offers 'volume adopt blog/data --on m1 --from [a-z.0-9]*' $verb || wrong "$verb: $(cat "$work/out")"
 done
-follows "$(steps 'before the move' | head -n 1)"
+follows "$(steps 'before a move or restore' | head -n 1)"
 follows "$(steps 'to start service db' | head -n 1)"
 within 60 answers blog.test /health ready
 has_lines blog.test 'blog later'

@@ -15,7 +15,8 @@
 	ROW(name, "0", action, machine, ",\"old\":\"shop." name ".0.d1\",\"update\":\"stop-first\"")
 #define PLAN_WITH(fill, rows) "{\"namespace\":\"shop\",\"head\":5,\"changes\":true,\"volumes\":[{\"name\":\"data\"," \
 	"\"machine\":\"m1\",\"from\":\"m1\"" fill "}],\"slots\":[" OLD_ROW("db", "replace", "m1") rows "]}"
-#define FILL ",\"fill\":{\"volume\":\"data\",\"machine\":\"m1\",\"from\":\"m1\",\"generation\":7,\"snapshot\":\"s\"}"
+#define FILL FILL_OF("s")
+#define FILL_OF(name) ",\"fill\":{\"volume\":\"data\",\"machine\":\"m1\",\"from\":\"m1\",\"generation\":7,\"snapshot\":\"" name "\"}"
 #define RESTORE(rows) { .manifest = SHOP, .head = SHOP_HEAD, .plan = PLAN_WITH(FILL, rows) }
 #define WITH_WEB(action) RESTORE("," OLD_ROW("web", action, "m2"))
 
@@ -46,6 +47,12 @@ static const struct script_row rows[] = {
 	{ "a failed restore resumes it with its own grace period", WITH_WEB("remove"),
 	  "enter seal\n" DB_STOPS WEB_STOPS IS("m2", "web", "stopped") "cancel\n< m1 volume.abort {\"state\":\"done\"}\n"
 	  "sent m2 agentd.resume " COMMAND "\"instance\":\"shop.web.0.d1\",\"grace_ms\":120000}" },
+	{ "the standby of a lost volume is a failover, which leaves it running",
+	  { .manifest = SHOP, .head = SHOP_HEAD, .plan = PLAN_WITH(",\"from_lost\":true" FILL_OF("standby"), "," OLD_ROW("web", "replace", "m2")) },
+	  LISTS(LEFT("draining")) "enter seal\nunsent m2 agentd" },
+	{ "a snapshot of a lost volume does not",
+	  { .manifest = SHOP, .head = SHOP_HEAD, .plan = PLAN_WITH(",\"from_lost\":true" FILL, "") },
+	  LISTS(LEFT("draining")) "enter seal\nsent m2 agentd.remove" },
 	{ "a move leaves it running",
 	  { .manifest = SHOP, .head = SHOP_HEAD, .plan = PLAN_WITH("", "," OLD_ROW("web", "replace", "m2")) },
 	  LISTS(LEFT("draining")) "enter seal\n> m1 agentd.drain\n>" },

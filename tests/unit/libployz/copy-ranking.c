@@ -107,19 +107,19 @@ static const struct row {
 	  DATA,
 	  PLAIN,
 	  { SILENT, COPY(1, "replaced", ""), "" },
-	  "to use the data from before the move, run `ployzctl machine rm --force m1`, " ADOPT
-	  "m2 --from e1`" START },
+	  "to use the data from before a move or restore, run `ployzctl machine rm --force "
+	  "m1`, " ADOPT "m2 --from e1`" START },
 	{ "an old copy needs room for another",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, COPY(1, "replaced", ",'bytes':1073741824"), "" },
-	  "to use the data from before the move, make room for 1.1 GiB on machine m2, run " ADOPT
-	  "m2 --from e1`" START },
+	  "to use the data from before a move or restore, make room for 1.1 GiB on machine m2, "
+	  "run " ADOPT "m2 --from e1`" START },
 	{ "an old copy has the writes up to its move",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, COPY(1, "replaced", ",'opened':3"), KEPT_OF("data", "manual", "a", 2, "T") },
-	  "to use the data from before the move, run " ADOPT "m2 --from e1`" START },
+	  "to use the data from before a move or restore, run " ADOPT "m2 --from e1`" START },
 	{ "a snapshot beside a missing copy",
 	  DATA,
 	  PLAIN,
@@ -134,7 +134,7 @@ static const struct row {
 	  DATA,
 	  PLAIN,
 	  { REMOVED, STANDBY(2, "T"), COPY(1, "replaced", ",'opened':3") },
-	  "to use the data from before the move, run " ADOPT
+	  "to use the data from before a move or restore, run " ADOPT
 	  "m3 --from e1`" START OLDER FAIL_OVER("T", "") },
 	{ "the disk that has joined again comes first",
 	  DATA,
@@ -194,7 +194,7 @@ static const struct {
 	    DATA,
 	    PLAIN,
 	    { REMOVED, COPY(1, "replaced", ",'since':'" LATE "'"), "" },
-	    "to use the data from before the move, run " ADOPT
+	    "to use the data from before a move or restore, run " ADOPT
 	    "m2 --from e1`" START OLDER BACKUP("") } },
 	{ 5,
 	  { "a backup between two moves",

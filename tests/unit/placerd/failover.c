@@ -225,8 +225,8 @@ static const struct failover_row text_rows[] = {
 	  "db: it has failed; " UNUSED("standby", "7") "service db is left out" },
 	{ "each copy has its own reason", "m1; m2 disk=10M; m3 disk=10M", DB(""), "db.0@m1=ready",
 	  "old:data:m3:2 " BACKUP, "",
-	  DB_STAYS UNUSED("off-site backup", "6")
-		  NO_ROOM("m2") "; the data from before the move is not used: " NO_ROOM("m3") },
+	  DB_STAYS UNUSED("off-site backup", "6") NO_ROOM(
+		  "m2") "; the data from before a move or restore is not used: " NO_ROOM("m3") },
 	{ "a refusal of the deploy is the reason for the copy", THREE,
 	  SHOP(SERVICE("db", READS_SRV), "'data':{}"), "db.0@m1=ready", STANDBY, "",
 	  DB_STAYS UNUSED("standby", "7") FORBIDDEN },

@@ -49,6 +49,7 @@ int main(void)
 		_cleanup_free_ char *text = NULL;
 
 		make_world(&world, "m1 unreachable; m2; m3");
+		assert(world.probes[1]);
 		commit(&world, cases[i].manifest, cases[i].running);
 		world.head->services->slots->restart_pending = cases[i].pending;
 		for (size_t j = 0; j < world.probes[1]->n_instances; j++)
