@@ -48,8 +48,8 @@ has_succeeded() {
 	[ "$(last_run exit_code)" = 0 ]
 }
 
-has_failed() {
-	[ "$(last_run exit_code)" = 1 ]
+has_failed() { # a later run has nothing to heal, and succeeds
+	ctl --json schedule show protect-heal | jq -e 'any(.runs[]; .exit_code == 1)' >/dev/null
 }
 
 holds_lease() {
@@ -108,6 +108,7 @@ for permitted in m3 'm2, m3'; do
 	END
 	succeeds deploy -f "$work/chain.yaml"
 done
+! has_failed || wrong 'an earlier run has failed'
 rm "$work/gate/testsvc"
 turn_off m3
 within 90 has_on shop m2 cache || wrong "the slots are: $(head_has shop)"
