@@ -156,7 +156,14 @@ prepare() {
 haproxy_start() {
 	start "$work/haproxy.log" ${PINNED-} "${HAPROXY:-haproxy}" -W -dMglobal,no-tag -S "$run_dir/haproxy-master.sock" -f "$run_dir/haproxy.cfg"
 	haproxy_pid=$started
-	within 30 listens "$gateway"
+	within 30 listens "$gateway" && within 30 master_answers
+}
+
+# The master executes itself again after it has started the worker, and refuses connections meanwhile. routed would
+# repeat a refused reload only after 30 s.
+master_answers() {
+	perl -MIO::Socket::UNIX -e 'alarm 5; my $master = IO::Socket::UNIX->new($ARGV[0]) or exit 1;
+		print $master "show proc\n"; shutdown $master, 1; exit !grep { /master/ } <$master>' "$run_dir/haproxy-master.sock"
 }
 
 routed_start() {
