@@ -16,6 +16,7 @@ struct reception {
 	int64_t n_claimed;
 	ZSTD_DCtx *unpacker;
 	bool final;
+	bool continued; /* the files that are not requested are current */
 	bool stream_failed;
 
 	/* The current file. */
@@ -117,9 +118,6 @@ static int find_file(struct reception *rx, struct stat *ret_st)
 	if (!rx->work->job->source)
 		return -ENOENT;
 	r = place_from_basis(rx->path, rx->size);
-	/* A damaged standby must not fail the refresh that replaces it. */
-	if (r == -EIO)
-		return -ENOENT;
 	return r == 0 && lstat(rx->path, ret_st) < 0 ? -errno : r;
 }
 
@@ -132,6 +130,9 @@ static int answer(struct reception *rx)
 
 	if (r == 0)
 		r = sums_refresh(&rx->sums, rx->path, &st, &summary);
+	/* Replaces a file that cannot be read, so that a damaged standby fails no refresh. */
+	if (r == -EIO)
+		r = -ENOENT;
 	memcpy(&theirs, rx->request, sizeof(theirs));
 	if (r == -ENOENT || (r == 0 && hash_equal(&summary.digest, &theirs))) {
 		frame_write(rx->out, (struct frame){ .kind = r ? FRAME_ABSENT : FRAME_SAME }, NULL);
@@ -164,7 +165,8 @@ static void keep_sums(struct reception *rx, uint64_t limit)
 static int read_back(struct reception *rx, uint64_t index, int64_t end)
 {
 	const struct extent extent = { rx->fd, rx->sums.seed,  (int64_t)index * BLOCK_BYTES,
-				       end,    sums_add_block, &rx->after };
+				       end,    sums_add_block, &rx->after,
+				       false };
 
 	keep_sums(rx, index);
 	while (sums_next(&rx->before, rx->next_index))
@@ -306,9 +308,12 @@ static int greet(struct reception *rx)
 	if (!rx->in || !rx->out || !rx->requests)
 		return -errno;
 	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || next_frame(rx, &frame) < 0 ||
-	    (frame.kind != FRAME_HELLO && frame.kind != FRAME_FINAL))
+	    (frame.kind != FRAME_HELLO && frame.kind != FRAME_FINAL &&
+	     frame.kind != FRAME_CONTINUE))
 		return stream_result(rx, -EPROTO);
 	rx->final = frame.kind == FRAME_FINAL;
+	rx->continued = frame.kind == FRAME_CONTINUE;
+	rx->sums.uncached = work->job->standby != NULL;
 	return sums_use_seed(&rx->sums, frame.number);
 }
 
@@ -332,7 +337,7 @@ static int exchange(struct reception *rx, struct failure *failure)
 		r = removal_receive(rx->in, failure);
 	if (r == 0)
 		r = store_requests(rx);
-	if (r == 0 && rx->work->job->partial)
+	if (r == 0 && rx->work->job->partial && !rx->continued)
 		r = partial_prune(rx->requests, failure);
 	if (r == 0)
 		r = each_request(rx, answer, NULL);

@@ -6,6 +6,7 @@
 #include <endian.h>
 #include <fcntl.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <zstd.h>
 
 #include "ployz-volume/blocks.h"
@@ -14,6 +15,7 @@
 #define RUNS_PER_SECOND 10  /* at least, under a limit of the rate */
 #define CREDIT_USEC 200000U /* the idle time that may be made up for under that limit */
 #define GROWTH_MAX ((int64_t)16 << 20)
+#define RECENT_S 2
 
 struct sending {
 	const struct work *work;
@@ -79,6 +81,7 @@ static void keep_rate(struct sending *s)
 		part = MIN2(left, (uint64_t)USEC_PER_SECOND / RUNS_PER_SECOND);
 		usleep((useconds_t)part);
 	}
+	s->work->report->waited_usec += due_usec - now_usec;
 }
 
 static int put(struct sending *s, struct frame frame, const void *data)
@@ -150,13 +153,19 @@ static int request(const struct change *change, void *userdata)
 	return r < 0 ? r : put(s, frame, s->run);
 }
 
+static enum frame_kind first_frame(const struct sending *s)
+{
+	if (s->work->job->final)
+		return FRAME_FINAL;
+	return s->work->job->continues && s->changes->follows ? FRAME_CONTINUE : FRAME_HELLO;
+}
+
 static int send_requests(struct sending *s)
 {
-	const enum frame_kind hello = s->work->job->final ? FRAME_FINAL : FRAME_HELLO;
 	int r = 0;
 
 	fwrite(&(uint16_t){ BLOCKS_MARK }, sizeof(uint16_t), 1, s->out);
-	put(s, (struct frame){ hello, 0, s->sums.seed }, NULL);
+	put(s, (struct frame){ first_frame(s), 0, s->sums.seed }, NULL);
 	r = removal_copy(s->changes->removals, s->out);
 	if (r == 0)
 		r = listing_each(s->changes, request, s);
@@ -279,8 +288,16 @@ static int on_block(const struct block *block, void *userdata)
 	return r;
 }
 
+/* A file that has just changed, or that a later pass has, is probably read again. */
+static bool is_read_once(const struct sending *s, const struct stat *st)
+{
+	return s->work->job->pass == 1 && st->st_ctim.tv_sec < time(NULL) - RECENT_S;
+}
+
 static int send_contents(struct sending *s, int fd, const struct stat *st, bool patch)
 {
+	const struct extent extent = { fd, s->sums.seed,       0, st->st_size, on_block,
+				       s,  is_read_once(s, st) };
 	const uint64_t size = (uint64_t)st->st_size;
 	struct summary summary = { 0 };
 	struct file_end end = { .seconds = htole64((uint64_t)st->st_mtim.tv_sec),
@@ -289,7 +306,7 @@ static int send_contents(struct sending *s, int fd, const struct stat *st, bool 
 
 	sums_write(&s->ours, &s->sums);
 	if (r == 0)
-		r = extent_read(&(struct extent){ fd, s->sums.seed, 0, st->st_size, on_block, s });
+		r = extent_read(&extent);
 	if (r == 0)
 		r = clear_blocks(s, (size + BLOCK_BYTES - 1) / BLOCK_BYTES);
 	if (r == 0)

@@ -13,6 +13,23 @@
 #define RUN_BYTES ((size_t)32 * BLOCK_BYTES) /* read or sent at once; fits a processor's cache */
 #define SUMS_BUFFERED 512
 
+/* --- cache.c */
+
+#define CACHE_WINDOW_BYTES ((int64_t)16 << 20) /* at least what the kernel reads ahead */
+#define CACHE_PAGE_MIN 4096
+/* The pages that were cached before the reading of a file has reached them. */
+struct cache_trail {
+	int fd;
+	struct stat st;
+	int64_t window; /* that is being read; -1: none */
+	unsigned char cached[2][CACHE_WINDOW_BYTES / CACHE_PAGE_MIN]; /* it, and the next one */
+};
+/* If `fd` is -1, the other functions do nothing. */
+void cache_begin(struct cache_trail *trail, int fd);
+/* Is called before each read; the offsets increase. */
+void cache_advance(struct cache_trail *trail, int64_t offset);
+void cache_end(const struct cache_trail *trail);
+
 /* --- extent.c */
 
 struct hash {
@@ -38,6 +55,7 @@ struct extent {
 	int64_t start, end; /* bytes; `start` is a multiple of BLOCK_BYTES */
 	block_fn fn;
 	void *userdata;
+	bool uncached; /* the reading leaves no further pages in the cache */
 };
 /* Reads the range once, and calls `fn` for each block that is not all zeros. What lies beyond the
  * end of the file counts as zeros. Returns 0 or a negative errno. */
@@ -66,6 +84,7 @@ struct sums {
 	uint64_t seed;
 	int64_t end; /* where the next list is written */
 	XXH3_state_t *state;
+	bool uncached; /* set by the caller; as in struct extent */
 };
 #define SUMS_INIT { .fd = -1 }
 /* Opens the store of a listing, or a temporary one if `listing` is NULL. A new one gets a random
@@ -74,6 +93,9 @@ int sums_open(struct sums *sums, int state, const char *listing, bool create);
 /* Empties the store unless it has this seed. */
 int sums_use_seed(struct sums *sums, uint64_t seed);
 int sums_forget(int state, const char *listing);
+bool sums_exist(int state, const char *listing);
+/* Whether outdated lists take much more space than the current ones of such a tree. */
+bool sums_are_bloated(const struct sums *sums, const struct survey *survey);
 void sums_close(struct sums *sums);
 /* Finds the summary of an inode, which may be outdated. An unknown inode gets an empty one. */
 int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct summary *ret);
@@ -139,6 +161,8 @@ enum frame_kind {
 	FRAME_PACKED, /* the same, compressed with zstd */
 	FRAME_ZEROS,  /* the same; the data is the number of blocks in 8 bytes */
 	FRAME_DONE,   /* a struct file_end */
+	/* Replaces FRAME_HELLO if the requests are only the changes since an earlier refresh. */
+	FRAME_CONTINUE,
 };
 /* The numbers of these structs are little-endian on the wire. */
 struct frame {

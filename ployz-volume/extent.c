@@ -104,16 +104,20 @@ static int find_data(const struct extent *extent, int64_t *start, int64_t *ret_e
 int extent_read(const struct extent *extent)
 {
 	int64_t at = extent->start, end = at;
+	struct cache_trail trail;
 	int r = 0;
 
+	cache_begin(&trail, extent->uncached ? extent->fd : -1);
 	while (r == 0 && at < extent->end) {
 		const size_t size = (size_t)MIN2(end - at, (int64_t)RUN_BYTES);
 
+		cache_advance(&trail, at);
 		if (size)
 			r = read_blocks(extent, at, size);
 		else
 			r = find_data(extent, &at, &end);
 		at += (int64_t)size;
 	}
+	cache_end(&trail);
 	return r;
 }

@@ -121,6 +121,8 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 	const bool done = state == VOLUME_STEP_DONE;
 	_cleanup_free_ char *suspect = done ? printable(report->suspect) : NULL;
 	_cleanup_free_ char *reason = printable(failure->message);
+	const uint64_t elapsed_usec = boot_now_usec() - job->begun_usec;
+	const bool sent = done && job->work.job->kind == JOB_SEND;
 	struct volume_step step = {
 		.state = (int)state,
 		.reason = reason,
@@ -128,7 +130,9 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.done_bytes = report->done_bytes,
 		.total_bytes = report->total_bytes,
 		.files = report->files,
-		.elapsed_ms = (int64_t)(boot_now_usec() - job->begun_usec) / 1000,
+		.elapsed_ms = (int64_t)elapsed_usec / 1000,
+		.work_ms = sent ? (int64_t)(elapsed_usec - report->waited_usec) / 1000 + 1 : 0,
+		.disk_bytes = done ? report->disk_bytes : 0,
 		.digest = done && report->digest[0] ? report->digest : NULL,
 		.contents = done && report->contents[0] ? report->contents : NULL,
 		.suspect = suspect,

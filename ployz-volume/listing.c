@@ -2,8 +2,8 @@
  *
  * A listing is one byte that states whether its pass succeeded, and then a record for every path
  * that the receiver may have, in the order of the scan. It is stored before the pass, because a
- * pass that fails also creates files. It needs no sync: a record that is lost or old counts as
- * changed.
+ * pass that fails also creates files. The last listing of a standby's refresh is also the start of
+ * a later one. It needs no sync, because agentd forgets its name at a restart.
  */
 #include <fcntl.h>
 #include <malloc.h>
@@ -15,7 +15,8 @@
 
 #define PENDING 'p'
 #define COMMITTED 'c'
-#define DRAFT_NAME ".%s" /* a listing that is being written */
+#define PENDING_LATER 'l' /* an earlier pass has succeeded */
+#define DRAFT_NAME ".%s"  /* a listing that is being written */
 #define EXPIRY_S (24 * 3600)
 /* A later change may get the same ctime, and a write() in progress has already set it. */
 #define YOUNG_S 2
@@ -39,6 +40,7 @@ struct record {
 
 struct reader {
 	FILE *file; /* NULL: no listing */
+	int state;  /* the first byte, or EOF */
 	bool committed;
 	bool valid; /* false at the end */
 	struct record record;
@@ -65,7 +67,8 @@ static void reader_next(struct reader *r)
 static void reader_start(struct reader *r, FILE *file)
 {
 	r->file = file;
-	r->committed = file && fgetc(file) == COMMITTED;
+	r->state = file ? fgetc(file) : EOF;
+	r->committed = r->state == COMMITTED;
 	reader_next(r);
 }
 
@@ -202,6 +205,10 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 		record.flags |= YOUNG;
 	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
 		await_writes(entry->path);
+	/* Without a sync, the mapped pages of a changed file stay writable, so later writes may not
+	 * set its ctime. The receiver moves its top directory before the next refresh. */
+	if (m->changes->unsynced && ((record.flags & SENT) || streq(entry->path, ".")))
+		record.flags |= YOUNG;
 	write_record(m, &record, entry->path);
 	if ((record.flags & SENT) && (!m->changes->first || streq(entry->path, ".")))
 		prepare_receiver(m, entry);
@@ -264,7 +271,6 @@ static int create_files(int state, const char *draft, struct changes *changes)
 	changes->listing = open_file(state, draft, O_CREAT | O_EXCL);
 	if (!changes->listing || flock(fileno(changes->listing), LOCK_SH) < 0)
 		return -errno;
-	fputc(PENDING, changes->listing);
 	changes->paths = open_file(state, ".", O_TMPFILE);
 	changes->removals = open_file(state, ".", O_TMPFILE);
 	return changes->paths && changes->removals ? 0 : -errno;
@@ -286,6 +292,8 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 	m.begun = time(NULL);
 	reader_start(&m.old, old);
 	changes->first = !old;
+	changes->follows = m.old.committed || m.old.state == PENDING_LATER;
+	fputc(changes->follows ? PENDING_LATER : PENDING, changes->listing);
 	r = scan_tree(top, visit, &m, failure);
 	if (r == 0) {
 		while (m.old.valid)

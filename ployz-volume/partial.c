@@ -1,9 +1,35 @@
-/* Lets a new copy begin with the files of a partial one. Nothing of them is trusted: their metadata
- * is reset, and the pass compares their blocks like those of any file that the receiver has. */
+/* Lets a new copy begin with the files of a partial one. Unless both sides still have the state of
+ * the refresh that has compared them, nothing of them is trusted: their metadata is reset, and the
+ * pass compares their blocks like those of any file that the receiver has. */
 #include <fcntl.h>
 #include <sys/xattr.h>
 
 #include "ployz-volume/blocks.h"
+
+#define NSEC_PER_USEC 1000
+#define USEC_PER_SECOND 1000000
+
+static int refuse_changed(const struct scan_entry *entry, void *userdata, struct failure *failure)
+{
+	const struct volume_job *job = userdata;
+	const struct timespec changed = entry->st.st_ctim;
+
+	if (changed.tv_sec * USEC_PER_SECOND + changed.tv_nsec / NSEC_PER_USEC < job->compared)
+		return 0;
+	return failure_set(failure, FAILURE_STALE, NULL, "%s has changed", entry->path);
+}
+
+/* Reports why the sums of the job's listing may not describe the files. */
+static void check_sums(const struct work *work, const char *top)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	struct report *report = work->report;
+
+	if (!sums_exist(work->state, work->job->listing))
+		snprintf(report->suspect, sizeof(report->suspect), "its sums are gone");
+	else if (scan_tree(top, refuse_changed, (void *)work->job, &why) < 0)
+		snprintf(report->suspect, sizeof(report->suspect), "%s", why.message);
+}
 
 /* One rename, so a crash leaves all files in one of the two volumes. */
 int partial_swap(const struct work *work, struct failure *failure)
@@ -11,6 +37,8 @@ int partial_swap(const struct work *work, struct failure *failure)
 	_cleanup_free_ char *from = xasprintf(SANDBOX_VOLUME "/%s/" ENGINE_DATA, work->job->source);
 	_cleanup_free_ char *to = xasprintf(SANDBOX_VOLUME "/%s/" ENGINE_DATA, work->job->name);
 
+	if (work->job->listing)
+		check_sums(work, from);
 	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE) < 0)
 		return fail_errno(failure, errno, "take the files of %s", work->job->source);
 	return 0;

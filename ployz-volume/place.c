@@ -135,7 +135,7 @@ int place_from_basis(const char *path, int64_t size)
 		return -errno;
 	copy.fd = to;
 	copy.size = 0;
-	r = extent_read(&(struct extent){ from, 0, 0, size, add_block, &copy });
+	r = extent_read(&(struct extent){ from, 0, 0, size, add_block, &copy, false });
 	posix_fadvise(from, 0, 0, POSIX_FADV_DONTNEED);
 	return r < 0 ? r : flush(&copy);
 }

@@ -55,7 +55,8 @@ struct report {
 	bool full;
 	bool reflink;
 	bool ended_early;
-	int64_t read_ms;
+	int64_t read_ms, disk_bytes;
+	uint64_t waited_usec; /* for the disk to sync, or because of the rate */
 	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
 	char suspect[600];
 	char reason[1024];
@@ -277,6 +278,8 @@ struct changes {
 	int64_t hole_bytes;    /* the part of `size_bytes` that occupies no disk space */
 	int64_t largest_bytes; /* size of the largest file */
 	bool first;	       /* there was no earlier pass */
+	bool follows;	       /* an earlier pass has succeeded */
+	bool unsynced;	       /* set by the caller: no sync follows the listing */
 };
 /* Compares `top` with the listing `name` in the directory `state`, and replaces that listing with
  * one in which the changes are pending. */

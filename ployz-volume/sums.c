@@ -1,7 +1,7 @@
 /* Keeps the sums of one side's files between the jobs of a copy, without holding them in memory.
  *
  * The store is one sparse file: the seed, a hash table of summaries by inode, and then the lists.
- * It needs no sync, because a copy does not outlast a restart of agentd. */
+ * It needs no sync, because agentd forgets its name at a restart. */
 #include <endian.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -14,6 +14,11 @@
 #define GROUP_SLOTS 64 /* neighbouring inodes get neighbouring slots, and so share pages */
 #define GROUPS (1U << 18U)
 #define PROBES_MAX 64 /* a file that finds no slot is read whenever its sums are needed */
+/* A store may take this much, and these parts for the size and the entries of its tree. The lists
+ * of one pass over all files take 0.3 % of their size. */
+#define BLOAT_BYTES ((int64_t)64 << 20)
+#define BLOAT_DIVISOR 25
+#define BLOAT_ENTRY_BYTES 512
 #define TABLE_START ((int64_t)sizeof(uint64_t))
 #define LISTS_START (TABLE_START + (int64_t)GROUPS * GROUP_SLOTS * (int64_t)sizeof(struct summary))
 
@@ -73,6 +78,22 @@ int sums_forget(int state, const char *listing)
 	_cleanup_free_ char *name = xasprintf(STORE_NAME, listing);
 
 	return unlinkat(state, name, 0) < 0 && errno != ENOENT ? -errno : 0;
+}
+
+bool sums_exist(int state, const char *listing)
+{
+	_cleanup_free_ char *name = xasprintf(STORE_NAME, listing);
+
+	return faccessat(state, name, F_OK, 0) == 0;
+}
+
+bool sums_are_bloated(const struct sums *sums, const struct survey *survey)
+{
+	struct stat st;
+
+	return fstat(sums->fd, &st) == 0 &&
+	       st.st_blocks * S_BLKSIZE > BLOAT_BYTES + survey->disk_bytes / BLOAT_DIVISOR +
+						  survey->files * BLOAT_ENTRY_BYTES;
 }
 
 void sums_close(struct sums *sums)
@@ -142,8 +163,8 @@ int sums_refresh(struct sums *sums, const char *path, const struct stat *st, str
 	if (fd < 0)
 		return fd;
 	sums_write(&writer, sums);
-	r = extent_read(
-		&(struct extent){ fd, sums->seed, 0, opened.st_size, sums_add_block, &writer });
+	r = extent_read(&(struct extent){ fd, sums->seed, 0, opened.st_size, sums_add_block,
+					  &writer, sums->uncached });
 	return r < 0 ? r : sums_finish(&writer, &opened, ret);
 }
 

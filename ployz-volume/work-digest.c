@@ -28,9 +28,13 @@ int work_digest(const struct work *work, struct sums *sums, struct failure *fail
 	if (r < 0)
 		return r;
 	report->total_bytes = survey.size_bytes;
+	report->disk_bytes = survey.disk_bytes;
 	report->files = survey.files;
 	memcpy(report->digest, survey.digest, sizeof(survey.digest));
 	memcpy(report->contents, survey.contents, sizeof(survey.contents));
 	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");
+	/* Without the sums, the next refresh starts with new ones. A failure only leaves them. */
+	if (sums && work->job->listing && sums_are_bloated(sums, &survey))
+		sums_forget(work->state, work->job->listing);
 	return survey_refuse(&survey, failure);
 }

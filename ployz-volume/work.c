@@ -116,20 +116,40 @@ static int excuse_abandoned(const struct work *work, struct failure *failure)
 	return 0;
 }
 
+/* A listing of an earlier refresh is useless without its sums, because the digest would have to
+ * read all files during the freeze. */
+static int check_listing(const struct work *work, struct failure *failure)
+{
+	if (!work->job->continues || sums_exist(work->state, work->job->listing))
+		return 0;
+	return listing_forget(work->state, work->job->listing, failure);
+}
+
+static int sync_source(const struct work *work, struct failure *failure)
+{
+	const uint64_t begun_usec = boot_now_usec();
+	const int r = work_sync_volume(failure);
+
+	work->report->waited_usec += boot_now_usec() - begun_usec;
+	return r;
+}
+
 /* The sync lies between the listing and the copy. It write-protects every mapped page, so each
  * write either precedes the copy or sets a ctime that differs from the listed one. */
 static int run_send(const struct work *work, struct failure *failure)
 {
-	_cleanup_(changes_clear) struct changes changes = { 0 };
+	_cleanup_(changes_clear) struct changes changes = { .unsynced = work->job->frozen };
 	const struct volume_job *job = work->job;
 	int r = refuse_memory(failure);
 
+	if (r == 0)
+		r = check_listing(work, failure);
 	if (r == 0)
 		r = listing_compare(work->state, job->listing, SANDBOX_VOLUME, &changes, failure);
 	work->report->total_bytes = changes.size_bytes - (job->blocks ? changes.hole_bytes : 0);
 	work->report->files = changes.files;
 	if (r == 0 && !job->frozen)
-		r = work_sync_volume(failure);
+		r = sync_source(work, failure);
 	if (r == 0)
 		r = (job->blocks ? blocks_send : send_removals)(work, &changes, failure);
 	if (r == 0)

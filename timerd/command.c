@@ -34,7 +34,7 @@ static char **environment_of(const struct timerd *timerd)
 	return environment;
 }
 
-struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
+struct subprocess *command_start(const struct timerd *timerd, const char *schedule, bool due,
 				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
 				 void *userdata)
 {
@@ -42,6 +42,8 @@ struct subprocess *command_start(const struct timerd *timerd, const char *schedu
 	_cleanup_(strv_freep) char **environment = environment_of(timerd);
 
 	strv_push(&environment, xasprintf("PLOYZ_SCHEDULE=%s", schedule));
+	if (due)
+		strv_push(&environment, xstrdup("PLOYZ_SCHEDULE_DUE=yes"));
 	return subprocess_start(timerd->loop, argv, environment, timeout_usec, fn, userdata);
 }
 

@@ -53,7 +53,7 @@ static void on_end(int status, const char *output, void *userdata)
 }
 
 struct run *run_start(struct timerd *timerd, const struct schedule_record *schedule, int64_t number,
-		      uint64_t claimed_usec)
+		      bool due, uint64_t claimed_usec)
 {
 	struct run *run = xmalloc(sizeof(*run));
 
@@ -69,7 +69,7 @@ struct run *run_start(struct timerd *timerd, const struct schedule_record *sched
 	if (schedule_is_job(run->name))
 		run->timeout_usec *= 2;
 	log_info("schedule %s: run %lld started", run->name, (long long)number);
-	run->subprocess = command_start(timerd, run->name, schedule->command,
+	run->subprocess = command_start(timerd, run->name, due, schedule->command,
 					run->timeout_usec + 2 * GRACE_USEC, on_end, run);
 	return run;
 }

@@ -149,8 +149,8 @@ void outages_clear(struct timerd *timerd);
 
 /* --- command.c */
 
-/* Starts ployzctl as this machine's operator. */
-struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
+/* Starts ployzctl as this machine's operator. `due`: no operator has asked for this run. */
+struct subprocess *command_start(const struct timerd *timerd, const char *schedule, bool due,
 				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
 				 void *userdata);
 /* Starts a command of timerd's own, as subprocess_ask() does. */
@@ -162,7 +162,7 @@ struct subprocess *command_ask(const struct timerd *timerd, char *const *words, 
 struct run;
 /* `claimed_usec` is when the write of the claim began (boot-time clock). */
 struct run *run_start(struct timerd *timerd, const struct schedule_record *schedule, int64_t number,
-		      uint64_t claimed_usec);
+		      bool due, uint64_t claimed_usec);
 /* Returns false when the run needs nothing more. */
 bool run_advance(struct run *run, const struct timetable_row *row);
 bool run_has_ended(const struct run *run);

@@ -146,7 +146,8 @@ static void answer(struct turn *turn)
 static void end_claim(struct timerd *timerd, struct turn *turn)
 {
 	if (turn->writer.stored)
-		turn->run = run_start(timerd, turn->claimed, turn->number, turn->writer.begun_usec);
+		turn->run = run_start(timerd, turn->claimed, turn->number, !turn->call,
+				      turn->writer.begun_usec);
 	if (turn->call)
 		answer(turn);
 	schedule_record_free(steal(turn->claimed));

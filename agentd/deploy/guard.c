@@ -26,12 +26,12 @@ static struct volume_copy *describe(const struct agentd *agentd, const char *nam
 }
 
 static int leave_mark(const struct agentd *agentd, const char *name,
-		      const struct volume_order *order)
+		      const struct volume_order *order, const char *site)
 {
 	_cleanup_(volume_copy_freep) struct volume_copy *live =
 		describe(agentd, name, order->generation);
 	_cleanup_(capture_marks_freep) struct capture_marks *marks =
-		rewind_mark(live, order->mark, order->command.epoch);
+		rewind_mark(live, site, order->command.epoch);
 
 	return marks_set_captured(agentd, name, marks);
 }
@@ -47,7 +47,9 @@ void guard_serve(struct bus_call *call, void *request, void *userdata)
 	int r = guards ? marks_set(agentd, MARK_GUARDED, name) : 0;
 
 	if (r == 0 && order->mark)
-		r = leave_mark(agentd, name, order);
+		r = leave_mark(agentd, name, order, order->mark);
+	if (r == 0 && order->offsite)
+		r = leave_mark(agentd, name, order, REWIND_OFFSITE);
 	if (r < 0) {
 		refuse(agentd, call, order, failure_write_hint(r),
 		       xasprintf("cannot write under %s: %s", agentd->config->daemon.state,

@@ -136,13 +136,16 @@ static struct outflow *outflow_new(struct archives *archives, const struct volum
 	struct agentd *agentd = archives->agentd;
 	const struct volume_copy *copy =
 		copies_get(agentd->copies, request->ns, request->volume, request->generation);
-	struct outflow *outflow = xcalloc(1, sizeof(*outflow));
+	struct outflow *outflow = xcalloc(1, sizeof(*outflow)), *reservation = NULL;
 
 	outflow->archives = archives;
 	outflow->request = codec_copy(&volume_archive_schema, request);
 	outflow->name = container_volume(agentd->migrated, request->ns, request->volume,
 					 request->generation);
 	outflow->idle = timer_new(agentd->daemon->loop, on_idle, outflow);
+	reservation = map_remove(&archives->outflows, outflow->name);
+	if (reservation)
+		outflow_free(reservation);
 	map_put(&archives->outflows, request->id, outflow);
 	if (!copy || copy->state != COPY_KEPT)
 		fail(outflow, "the machine has no such snapshot");
@@ -169,6 +172,18 @@ void archives_export(struct bus_call *call, void *object, void *userdata)
 		invite_reader(outflow, call);
 	else
 		bus_call_ok(call, &outflow->step);
+}
+
+/* A reservation is an export whose id is the engine's name of the copy, which no request can have.
+ */
+void archives_reserve(struct archives *archives, const struct volume_order *order)
+{
+	_cleanup_free_ char *name = container_volume(archives->agentd->migrated, order->command.ns,
+						     order->volume, order->generation);
+	const struct volume_archive request = { order->command.ns, order->volume, order->generation,
+						name };
+
+	timer_arm(outflow_new(archives, &request)->idle, IDLE_USEC);
 }
 
 bool archives_read(const struct archives *archives, const char *name)

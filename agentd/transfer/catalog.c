@@ -139,6 +139,8 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 			xasprintf("the pool %s is not a directory on a mounted btrfs", pool);
 	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
 		listed->free_bytes = step->total_bytes;
+	if (listed->free_bytes >= 0)
+		listed->free_bytes += listed->superseded_bytes;
 	if (step->state == VOLUME_STEP_FAILED) {
 		listed->problem = xstrdup(step->reason);
 		listed->hint = xstrdup(step->hint);
@@ -160,6 +162,7 @@ static bool try_answer(struct catalog *catalog)
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;
+	listed->superseded_bytes = standbys_superseded_bytes(catalog->agentd);
 	if (check)
 		take_check(listed, check, catalog->agentd->config->btrfs_pool);
 	for (size_t i = 0; complete && i < catalog->paths.count; i++)
@@ -223,6 +226,7 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	catalog->listed.promotes = true;
 	catalog->listed.resumes = true;
 	catalog->listed.marks = true;
+	catalog->listed.continues = true;
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
 	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }

@@ -98,6 +98,20 @@ static void create(struct transfer *transfer)
 			   on_created, transfer, &transfer->creation);
 }
 
+/* The machine reports its superseded standbys as free space. */
+static void make_room(void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	if (transfer->order->fits || is_for_pool(transfer) || !standbys_give_up(transfer->agentd)) {
+		create(transfer);
+		return;
+	}
+	if (!transfer->room)
+		transfer->room = timer_new(transfer->agentd->daemon->loop, make_room, transfer);
+	timer_arm(transfer->room, REMOVAL_RETRY_USEC);
+}
+
 /* Returns false after failing the task. */
 static bool has_place(struct transfer *transfer, const char *error)
 {
@@ -125,7 +139,7 @@ void creation_start(struct transfer *transfer, const struct map *volumes, const 
 			      "the engine already has a volume %s", transfer->name);
 	else if (transfer_stored(transfer,
 				 copies_receive(transfer->agentd->copies, transfer->order)))
-		create(transfer);
+		make_room(transfer);
 }
 
 /* --- provide: the engine cannot create a volume in the pool by itself */

@@ -1,6 +1,6 @@
-/* Partials: gives the files that a failed deploy has received to the next copy of that volume, or
- * deletes them when they expire. The copy itself cannot be used again, because its generation
- * states which deploy has made it. */
+/* Partials: gives the files of a failed deploy or of a superseded standby to the next copy of that
+ * volume, or deletes them when they expire. The copy itself cannot be used again, because its
+ * generation states which deploy has made it. */
 #include <libgen.h>
 
 #include "agentd/agentd.h"
@@ -21,7 +21,7 @@ static char *name_of(const struct agentd *agentd, const struct volume_copy *copy
 	return container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation);
 }
 
-char *partials_find(const struct transfer *transfer, const struct map *volumes)
+void partials_find(struct transfer *transfer, const struct map *volumes)
 {
 	const struct agentd *agentd = transfer->agentd;
 	const struct volume_copy *newest = NULL;
@@ -37,7 +37,11 @@ char *partials_find(const struct transfer *transfer, const struct map *volumes)
 		    (!newest || record->copy.generation > newest->generation))
 			newest = &record->copy;
 	}
-	return newest ? name_of(agentd, newest) : NULL;
+	transfer->original = newest ? name_of(agentd, newest) : NULL;
+	/* A copy that becomes a volume is always read in full. */
+	if (newest && transfer_keeps_listing(transfer))
+		transfer->compared_usec =
+			listings_take(transfer, newest->deploy, transfer->original);
 }
 
 static void on_swapped(const struct volume_step *step, void *userdata)
@@ -51,6 +55,12 @@ static void on_swapped(const struct volume_step *step, void *userdata)
 	if (step->state == VOLUME_STEP_FAILED)
 		log_warning("cannot continue from the partial copy %s: %s; copying everything",
 			    transfer->original, step->reason);
+	if (step->suspect)
+		log_notice("comparing all files of %s: %s", transfer->original, step->suspect);
+	if (transfer->continues && (step->state == VOLUME_STEP_FAILED || step->suspect)) {
+		listings_forget(transfer->agentd, transfer->listing);
+		listings_begin(transfer);
+	}
 	while ((record = copies_next(transfer->agentd->copies, &cursor)))
 		if (is_predecessor(transfer, &record->copy))
 			removals_discard(&record->copy, transfer->agentd);
@@ -63,7 +73,9 @@ void partials_take(struct transfer *transfer)
 	const struct volume_job job = { .kind = JOB_SWAP,
 					.path = dirname(dirname(path)),
 					.name = transfer->name,
-					.source = transfer->original };
+					.source = transfer->original,
+					.listing = transfer->continues ? transfer->listing : NULL,
+					.compared = (int64_t)transfer->compared_usec };
 
 	transfer->job = job_start(transfer->agentd, &job, -1, on_swapped, transfer);
 }
@@ -79,7 +91,8 @@ void partials_expire(void *userdata)
 	while ((record = copies_next(agentd->copies, &cursor))) {
 		_cleanup_free_ char *name = name_of(agentd, &record->copy);
 
-		if (settling_has_expired(&record->copy, time_now_usec()) &&
+		if ((settling_has_expired(&record->copy, time_now_usec()) ||
+		     standbys_is_over(agentd, &record->copy)) &&
 		    !transfers_user(&agentd->transfers, name))
 			removals_discard(&record->copy, agentd);
 	}

@@ -3,14 +3,6 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-static void name_listing(struct transfer *transfer)
-{
-	_cleanup_free_ char *key = xasprintf("%s %s %d", transfer->order->command.deploy,
-					     transfer->name, !!transfer->order->origin);
-
-	transfer->listing = hash_hex(key, strlen(key));
-}
-
 static void on_pass(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
@@ -60,6 +52,8 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	ticket.basis = transfer->source;
 	ticket.blocks = true;
 	ticket.standby = xstrdup(transfer_standby(transfer));
+	ticket.keeps = transfer_keeps_listing(transfer);
+	ticket.continues = xstrdup(transfer->continues);
 	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE,
 						       .ticket = &ticket,
 						       .ended_early = transfer->step.ended_early });
@@ -77,9 +71,9 @@ static void on_target_listed(const struct map *volumes, const char *error, void 
 	transfer->inventory = NULL;
 	transfer->source = xstrdup(basis ? basis->path : NULL);
 	transfer->native = order->native;
-	name_listing(transfer);
+	listings_begin(transfer);
 	if (volumes && order->resumable)
-		transfer->original = partials_find(transfer, volumes);
+		partials_find(transfer, volumes);
 	creation_start(transfer, volumes, error,
 		       transfer->original ? partials_take : transfer_done);
 }
@@ -119,6 +113,7 @@ static void on_connected(int fd, void *userdata)
 				  .pass = transfer->passes + 1,
 				  .basis = transfer->send->ticket.basis,
 				  .blocks = transfer->send->ticket.blocks,
+				  .continues = transfer->continues,
 				  .final = transfer->send->final,
 				  .local = transfer->send->local,
 				  .frozen = transfer->freeze };
@@ -153,7 +148,8 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	if (!volume)
 		return;
 	transfer->path = xstrdup(volume->path);
-	name_listing(transfer);
+	listings_begin(transfer);
+	listings_take(transfer, transfer->send->ticket.continues, transfer->name);
 	connect_target(transfer);
 }
 

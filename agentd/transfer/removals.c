@@ -89,6 +89,9 @@ static void drop_state(struct removal *removal)
 				  removal->agentd->config->daemon.state, strerror(-r))
 		      : NULL;
 
+	/* A superseded standby goes with the standby of its volume. */
+	if (r == 0 && standbys_superseded_bytes(removal->agentd))
+		timer_arm(removal->agentd->transfers.expiry, 0);
 	finish(removal, failure_write_hint(r), reason);
 }
 
@@ -240,6 +243,13 @@ void removals_discard(const struct volume_copy *copy, void *userdata)
 					     .generation = copy->generation };
 
 	removals_start(userdata, &which, NULL, NULL, false);
+}
+
+bool removals_is_running(const struct transfers *transfers, const char *name)
+{
+	const struct removal *removal = map_get(&transfers->removals, name);
+
+	return removal && removal->step.state == VOLUME_STEP_RUNNING;
 }
 
 /* The step has a reason if the copy is kept as a replaced or partial one. */

@@ -4,6 +4,7 @@
 #include "agentd/agentd.h"
 
 #include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/move-check.h"
 
 static void answer_state(struct bus_call *call, enum step_state state)
 {
@@ -47,7 +48,8 @@ static void on_writers_listed(const struct map *volumes, const char *error, void
 		if (freezer_knows(agentd->freezer, *id))
 			strv_push(&ids, xstrdup(*id));
 	add_starting(transfer, volume, &ids);
-	r = freeze_new(agentd->freezer, transfer->name, ids, &transfer->freeze);
+	r = freeze_new(agentd->freezer, transfer->name, ids, transfer->freeze_usec,
+		       &transfer->freeze);
 	if (r < 0)
 		transfer_fail(transfer, failure_write_hint(r), "cannot write under %s: %s",
 			      agentd->config->daemon.state, strerror(-r));
@@ -80,8 +82,9 @@ void snapshots_freezer_changed(struct agentd *agentd)
 
 void snapshots_freeze(struct bus_call *call, void *request, void *userdata)
 {
+	const struct volume_order *order = request;
 	struct agentd *agentd = userdata;
-	struct transfer *transfer = transfers_take(agentd, call, request);
+	struct transfer *transfer = transfers_take(agentd, call, order);
 
 	if (!transfer)
 		return;
@@ -91,6 +94,7 @@ void snapshots_freeze(struct bus_call *call, void *request, void *userdata)
 	}
 	if (transfer->task != TASK_FREEZE) {
 		transfer_begin(transfer, TASK_FREEZE);
+		transfer->freeze_usec = order->max_pause ?: FREEZE_USEC;
 		transfer->inventory = inventory_ask(agentd, on_writers_listed, transfer);
 	}
 	bus_call_ok(call, &transfer->step);
@@ -202,7 +206,7 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 		transfer_refuse(transfer, call, "keep", "agentd has restarted during the copy");
 		return;
 	}
-	r = copies_keep(agentd->copies, order);
+	r = copies_keep(agentd->copies, order, transfer->step.disk_bytes);
 	if (r < 0) {
 		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
 				   strerror(-r));
@@ -211,6 +215,8 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 	}
 	if (order->capture->kind == CAPTURE_EXPORT)
 		archives_expect(agentd->transfers.archives);
+	if (order->exported)
+		archives_reserve(agentd->transfers.archives, order);
 	answer_state(call, VOLUME_STEP_DONE);
 }
 
@@ -256,12 +262,15 @@ void snapshots_trim(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_order *order = request;
 	struct agentd *agentd = userdata;
-	const struct volume_copy *copy = order->capture ? surplus(agentd, order) : NULL;
+	const bool standby = order->capture && order->capture->kind == CAPTURE_STANDBY;
+	const struct volume_copy *copy = order->capture && !standby ? surplus(agentd, order) : NULL;
 	_cleanup_free_ char *name =
 		copy ? container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation)
 		     : NULL;
 
-	if (!copy)
+	if (standby)
+		standbys_trim(agentd, call, order);
+	else if (!copy)
 		answer_state(call, VOLUME_STEP_DONE);
 	else if (archives_read(agentd->transfers.archives, name))
 		steps_refuse(agentd, call, "remove a snapshot of", order, NULL,

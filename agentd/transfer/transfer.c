@@ -27,6 +27,7 @@ void transfer_teardown(struct agentd *agentd)
 	remover_clear(transfers);
 	removals_clear(transfers);
 	transfers_clear(transfers);
+	listings_clear(transfers);
 	sizes_free(transfers->sizes);
 	while (!LIST_EMPTY(&transfers->jobs))
 		job_cancel(LIST_FIRST(&transfers->jobs));

@@ -22,7 +22,9 @@
 #define NEXT_ENGINE "run `docker info` on that machine to check the engine"
 #define INPUT_USEC (60 * 1000000ull) /* time for the operator to connect with an archive */
 #define REASON_LAPSED "the copy took longer than its writers may stay frozen"
-#define NEXT_LAPSED "repeat the command when less is being written, or use the driver btrfs"
+#define NEXT_LAPSED                                                                          \
+	"repeat the command when less is being written, or deploy the volume with a longer " \
+	"`max_pause` or with `driver: btrfs`"
 
 struct agentd;
 
@@ -73,10 +75,15 @@ struct transfer {
 	bool complete;		     /* the last pass has succeeded; on the source, it was final */
 	struct volume_send *send;    /* the last pass that was requested, or NULL */
 	char *listing;		     /* the helper's name for the state of the passes, or NULL */
+	uint64_t listing_usec;	     /* wall clock: when all its files were read */
+	char *continues;	     /* the deploy from which `listing` was taken, or NULL */
+	uint64_t compared_usec;	     /* wall clock: when that deploy has ended */
+	uint64_t freeze_usec;	     /* the limit of `freeze` */
 	bool native;		     /* the passes are btrfs streams */
 	bool confirmed;		     /* the new copy is complete and synced */
 	char *source;		     /* the directory to adopt or clone, or the basis, or NULL */
 	char *original;		     /* the engine volume to clone or to continue, or NULL */
+	struct timer *room;	     /* set while superseded standbys are removed for the copy */
 	struct timer *input;	     /* set while an import waits for the operator */
 	struct authority *authority; /* of the operator who sends an archive */
 	struct freeze *freeze;
@@ -92,6 +99,7 @@ struct transfers {
 	 * transfer also has the deploy. */
 	struct map map;
 	struct map removals; /* engine name → struct removal */
+	struct map listings; /* deploy and engine name → struct kept_listing */
 	struct jobs jobs;
 	struct sizes *sizes;
 	struct archives *archives;
@@ -126,6 +134,8 @@ bool transfer_stored(struct transfer *transfer, int r);
 bool transfer_confirm(struct transfer *transfer);
 /* Returns the machine (borrowed) that gets a standby from the passes, or NULL. */
 char *transfer_standby(const struct transfer *transfer);
+/* For a target: whether a later refresh can continue from the state of its passes. */
+bool transfer_keeps_listing(const struct transfer *transfer);
 /* Returns a job on the copy's subvolume; its strings are borrowed. */
 struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind);
 /* Answers a command that does not fit the transfer's state. */
@@ -178,6 +188,45 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 /* Returns those of all namespaces, as a list of struct volume_copy. */
 json_t *snapshots_standbys(const struct agentd *agentd);
 
+/* --- superseding.c (pure decision): what becomes of a standby when its machine has a newer one */
+#define HOLD_USEC (24 * 3600 * 1000000ULL)
+#define HELD_MAX 3 /* standbys of one volume */
+struct superseding {
+	const struct volume_copy *copy;
+	const struct head_volume *record; /* of the volume; may be NULL */
+	int64_t bytes;			  /* of the copy; 0: not known */
+	int64_t newer_bytes;		  /* of the smallest newer standby; 0: not known */
+	size_t larger_held;		  /* the other held standbys that rank before it */
+	bool is_read;			  /* by an export or a deploy */
+	bool is_wanted; /* the next refresh can continue from a partial copy, and has none yet */
+};
+enum standby_fate { STANDBY_STAYS, STANDBY_HELD, STANDBY_REUSED, STANDBY_REMOVED };
+enum standby_fate superseding_decide(const struct superseding *input);
+/* Whether it is a held standby that must be deleted at this time of the wall clock. */
+bool superseding_has_expired(const struct volume_copy *copy, uint64_t now_usec);
+
+/* --- standbys.c: the standbys that newer ones have superseded */
+/* Serves agentd.volume.trim for a standby. */
+void standbys_trim(struct agentd *agentd, struct bus_call *call, const struct volume_order *order);
+/* Whether the copy is a superseded or held standby that is no longer needed. */
+bool standbys_is_over(const struct agentd *agentd, const struct volume_copy *copy);
+/* Returns the disk space of the superseded standbys. */
+int64_t standbys_superseded_bytes(const struct agentd *agentd);
+/* Begins to remove those that no transfer takes over. Returns whether one is still being removed.
+ */
+bool standbys_give_up(struct agentd *agentd);
+
+/* --- listings.c: the state of the helper from which a later refresh continues */
+/* Sets `listing` to a new one. */
+void listings_begin(struct transfer *transfer);
+/* Replaces it with the one that `deploy` (may be NULL) has left for the engine volume `name`, and
+ * sets `continues`, if there is one. Returns when that was left, by the wall clock, or else 0. */
+uint64_t listings_take(struct transfer *transfer, const char *deploy, const char *name);
+/* Takes `listing` from a transfer that has ended, if it has made a standby. */
+void listings_keep(struct transfer *transfer);
+void listings_forget(struct agentd *agentd, const char *listing);
+void listings_clear(struct transfers *transfers);
+
 /* --- archives.c: agentd.volume.export and import */
 struct archives;
 struct archives *archives_new(struct agentd *agentd);
@@ -186,6 +235,8 @@ void archives_export(struct bus_call *call, void *request, void *userdata);
 void archives_import(struct bus_call *call, void *request, void *userdata);
 /* Whether this engine volume is being exported. */
 bool archives_read(const struct archives *archives, const char *name);
+/* Lets the order's copy count as being exported until the export begins, or fails to come. */
+void archives_reserve(struct archives *archives, const struct volume_order *order);
 /* Gives the snapshots of kind CAPTURE_EXPORT time to be read, and removes them afterwards. */
 void archives_expect(struct archives *archives);
 
@@ -194,11 +245,10 @@ void passes_receive(struct bus_call *call, void *request, void *userdata);
 void passes_send(struct bus_call *call, void *request, void *userdata);
 void passes_confirm(struct bus_call *call, void *request, void *userdata);
 
-/* --- partials.c: the incomplete copies that failed deploys have left */
+/* --- partials.c: the copies that failed deploys and refreshes have left */
 #define PARTIALS_CHECK_USEC (10 * 60 * 1000000ULL)
-/* Returns the engine's name of the copy from which the transfer can continue, or NULL. The caller
- * owns it. */
-char *partials_find(const struct transfer *transfer, const struct map *volumes);
+/* Sets `original` to the copy from which the transfer can continue, if there is one. */
+void partials_find(struct transfer *transfer, const struct map *volumes);
 /* Moves the files of `original` to the new copy, removes the partial copies, and ends the task. */
 void partials_take(struct transfer *transfer);
 /* Removes the expired ones, now and periodically. `userdata` is the struct agentd. */
@@ -229,6 +279,8 @@ void removals_start(struct agentd *agentd, const struct volume_remove *copy, con
 void removals_abort(struct bus_call *call, void *request, void *userdata);
 /* A copies_discard_fn; `userdata` is the struct agentd. */
 void removals_discard(const struct volume_copy *copy, void *userdata);
+/* Whether this engine volume is being removed, and that has not failed. */
+bool removals_is_running(const struct transfers *transfers, const char *name);
 void removals_clear(struct transfers *transfers);
 
 /* --- remover.c: agentd.volume.remove */

@@ -18,6 +18,7 @@ void transfer_stop_work(struct transfer *transfer)
 	dial_free(steal(transfer->dial));
 	job_cancel(steal(transfer->job));
 	timer_free(steal(transfer->input));
+	timer_free(steal(transfer->room));
 	authority_free(steal(transfer->authority));
 }
 
@@ -34,6 +35,7 @@ static void transfer_free(void *p)
 	free(transfer->name);
 	free(transfer->path);
 	free(transfer->listing);
+	free(transfer->continues);
 	free(transfer->source);
 	free(transfer->original);
 	free(transfer);
@@ -50,6 +52,7 @@ void transfer_end(struct transfer *transfer)
 	if (!transfer->complete ||
 	    (transfer->send && !marks_has(transfer->agentd, MARK_GUARDED, transfer->name)))
 		forget.standby = NULL;
+	listings_keep(transfer);
 	listing = steal(transfer->listing);
 	transfer_stop_work(transfer);
 	freeze_free(steal(transfer->freeze));
@@ -194,6 +197,11 @@ char *transfer_standby(const struct transfer *transfer)
 	return capture && capture->kind == CAPTURE_STANDBY
 		       ? transfer->agentd->config->daemon.machine
 		       : NULL;
+}
+
+bool transfer_keeps_listing(const struct transfer *transfer)
+{
+	return transfer->order->resumable && transfer_standby(transfer);
 }
 
 struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind)

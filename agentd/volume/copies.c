@@ -322,7 +322,7 @@ int copies_confirm(struct copies *copies, const struct volume_order *order)
 	return save(copies, record);
 }
 
-int copies_keep(struct copies *copies, const struct volume_order *order)
+int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes)
 {
 	struct copy_record *record = received(copies, order, COPY_KEPT);
 
@@ -330,6 +330,29 @@ int copies_keep(struct copies *copies, const struct volume_order *order)
 		return -EPERM;
 	record->copy.capture = codec_copy(&capture_schema, order->capture);
 	record->copy.capture->epoch = record->epoch;
+	record->copy.capture->bytes = bytes;
+	return save(copies, record);
+}
+
+int copies_supersede(struct copies *copies, const struct copy_record *standby, int64_t bytes)
+{
+	struct copy_record *record = record_next(standby);
+
+	record->copy.state = COPY_RECEIVING;
+	capture_free(steal(record->copy.capture));
+	record->copy.resumable = true;
+	record->copy.expires = time_format(time_now_usec() + SUPERSEDED_KEEP_USEC);
+	record->copy.superseded_bytes = bytes;
+	return save(copies, record);
+}
+
+int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,
+		uint64_t until_usec)
+{
+	struct copy_record *record = record_next(standby);
+
+	record->copy.capture->bytes = bytes;
+	record->copy.capture->held = time_format(until_usec);
 	return save(copies, record);
 }
 
@@ -338,6 +361,7 @@ int copies_rename(struct copies *copies, const struct copy_record *standby, cons
 	struct copy_record *record = record_next(standby);
 
 	record->copy.capture->kind = CAPTURE_MANUAL;
+	free(steal(record->copy.capture->held));
 	free(record->copy.capture->name);
 	record->copy.capture->name = xstrdup(name);
 	return save(copies, record);

@@ -5,8 +5,6 @@
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 
-#include "lib/model/rules/move-check.h"
-
 #define FILE_NAME "frozen"
 #define STOPPED_MARK "+" /* precedes an id in the file */
 #define PAUSE_ATTEMPTS 5
@@ -343,7 +341,7 @@ const char *freeze_disturbance(const struct freeze *freeze)
 }
 
 int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
-	       struct freeze **ret)
+	       uint64_t limit_usec, struct freeze **ret)
 {
 	struct freeze *freeze = xcalloc(1, sizeof(*freeze));
 	int r;
@@ -352,7 +350,7 @@ int freeze_new(struct freezer *freezer, const char *volume, char *const *contain
 	freeze->volume = xstrdup(volume);
 	freeze->containers = strv_copy(containers);
 	freeze->limit = timer_new(freezer->agentd->daemon->loop, lapse, freeze);
-	timer_arm(freeze->limit, FREEZE_USEC);
+	timer_arm(freeze->limit, limit_usec);
 	LIST_INSERT_HEAD(&freezer->freezes, freeze, entry);
 	for (char *const *id = containers; id && *id; id++)
 		paused_of(freezer, *id)->users++;

@@ -32,12 +32,14 @@ bool settling_is_final(const struct volume_copy *copy)
 /* An expiry in the far future was set by a wrong clock. */
 bool settling_has_expired(const struct volume_copy *copy, uint64_t now_usec)
 {
+	const uint64_t keep_usec =
+		copy->superseded_bytes ? SUPERSEDED_KEEP_USEC : PARTIAL_KEEP_USEC;
 	uint64_t usec = 0;
 
 	if (copy->state != COPY_RECEIVING || !copy->expires)
 		return false;
 	return time_parse(copy->expires, &usec) < 0 || usec <= now_usec ||
-	       usec - now_usec > 2 * PARTIAL_KEEP_USEC;
+	       usec - now_usec > 2 * keep_usec;
 }
 
 bool settling_may_run(const struct volume_copy *copy, const char *deploy)

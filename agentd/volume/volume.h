@@ -39,6 +39,7 @@ bool settling_is_unchanging(enum copy_state state);
 /* Whether no head changes the state any more. */
 bool settling_is_final(const struct volume_copy *copy);
 #define PARTIAL_KEEP_USEC (24 * 3600 * 1000000ULL)
+#define SUPERSEDED_KEEP_USEC (8 * PARTIAL_KEEP_USEC) /* outlasts a weekly refresh */
 /* Whether it is a partial copy that must be deleted at this time of the wall clock. */
 bool settling_has_expired(const struct volume_copy *copy, uint64_t now_usec);
 /* Whether a container of this deploy may run on the copy; `copy` is NULL if it is live. */
@@ -102,8 +103,13 @@ int copies_receive(struct copies *copies, const struct volume_order *order);
 int copies_keep_partial(struct copies *copies, const struct copy_record *record);
 /* Makes a received copy confirmed. */
 int copies_confirm(struct copies *copies, const struct volume_order *order);
-/* Makes a received copy a snapshot. */
-int copies_keep(struct copies *copies, const struct volume_order *order);
+/* Makes a received copy, which takes this disk space, a snapshot. */
+int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes);
+/* Both are for a standby that a newer one has superseded, and that takes this disk space. The first
+ * makes it a partial copy, and the second keeps it until that time of the wall clock. */
+int copies_supersede(struct copies *copies, const struct copy_record *standby, int64_t bytes);
+int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,
+		uint64_t until_usec);
 /* Makes a standby a snapshot with this name, which no refresh replaces. */
 int copies_rename(struct copies *copies, const struct copy_record *standby, const char *name);
 /* Makes a snapshot confirmed, also one that an earlier deploy has promoted. */
@@ -153,7 +159,7 @@ int marks_set_captured(const struct agentd *agentd, const char *name,
 /* Sets `guarded`, `received`, `promoted` and `marks`, unless the copy is a snapshot. */
 void marks_describe(const struct agentd *agentd, const char *name, struct volume_copy *copy);
 
-/* --- freezer.c: pauses the writers of volumes for at most FREEZE_USEC */
+/* --- freezer.c: pauses the writers of volumes for a limited time */
 struct freezer;
 /* Is offered the start of a container that the freezer has stopped. Returns true if it takes over.
  */
@@ -193,9 +199,10 @@ enum freeze_state {
 	FREEZE_LAPSED, /* the containers were resumed before freeze_end() */
 };
 struct freeze;
-/* Pauses the containers with these ids. Returns 0, or a negative errno if it cannot store them. */
+/* Pauses the containers with these ids for at most `limit_usec`. Returns 0, or a negative errno if
+ * it cannot store them. */
 int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
-	       struct freeze **ret);
+	       uint64_t limit_usec, struct freeze **ret);
 /* Sets *ret_error (borrowed) in FREEZE_FAILED. */
 enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_error);
 /* Returns why the freeze has lapsed before its time (borrowed), or NULL. */

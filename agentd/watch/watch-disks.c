@@ -151,10 +151,13 @@ static bool survey_is_due(const struct watched_disk *place, uint64_t now)
 /* The check of the previous second has read the disks. */
 void disk_watch_poll(struct disk_watch *watch)
 {
+	const struct watched_disk *volumes = &watch->places[PLACE_VOLUMES];
 	const uint64_t now = boot_now_usec();
 
 	if (++watch->polls % LOCATE_POLLS == 0)
 		locate(watch);
+	if (volumes->first && disk_judge(&volumes->first->disk) != DISK_GOOD)
+		standbys_give_up(watch->agentd);
 	for (struct watched_disk *place = watch->places; place < watch->places + PLACES; place++) {
 		if (disk_judge(&place->disk) == DISK_GOOD) {
 			forget_room(place);

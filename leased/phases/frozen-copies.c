@@ -27,6 +27,16 @@ enum phase_result phase_freeze_poll(struct rollout *r)
 	return moves_poll(r, freeze);
 }
 
+/* Notes a failure that follows from the end of the freeze at its limit. */
+static enum phase_result note_overrun(struct rollout *r, enum phase_result result)
+{
+	const uint64_t usec = r->now_usec - r->paused_usec;
+
+	if (result == PHASE_FAILED && r->freezes && !r->cancelled && usec >= r->freeze_usec)
+		r->overrun_usec = usec;
+	return result;
+}
+
 /* --- capture */
 
 static enum phase_result clone_copy(struct rollout *r, struct move *move)
@@ -81,7 +91,7 @@ enum phase_result phase_capture_start(struct rollout *r)
 
 enum phase_result phase_capture_poll(struct rollout *r)
 {
-	return moves_poll(r, capture);
+	return note_overrun(r, moves_poll(r, capture));
 }
 
 /* --- thaw */
@@ -98,7 +108,7 @@ enum phase_result phase_thaw_start(struct rollout *r)
 
 enum phase_result phase_thaw_poll(struct rollout *r)
 {
-	enum phase_result result = moves_poll(r, thaw);
+	enum phase_result result = note_overrun(r, moves_poll(r, thaw));
 	int64_t ms = (int64_t)((r->now_usec - r->paused_usec) / 1000);
 
 	if (result == PHASE_WAIT && r->now_usec - r->phase_usec > RESUME_USEC)

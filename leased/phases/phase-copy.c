@@ -4,6 +4,8 @@
  * large one has arrived. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/rules/pauses.h"
+
 #define ROUND_LONG_USEC 2000000U
 
 /* A snapshot does not change, so its final pass is its only one. */
@@ -44,6 +46,17 @@ static const char *find_unfinished(const struct rollout *r)
 	return NULL;
 }
 
+/* Whether the next round will probably be clearly shorter than this one. The first round is
+ * compared with the pause of the last refresh, which shows how short a pass can become. */
+static bool may_shorten(const struct rollout *r, uint64_t took, uint64_t previous)
+{
+	if (r->rounds - r->repeats >= ROUNDS_MAX || took <= ROUND_SHORT_USEC)
+		return false;
+	if (r->rounds == 1 && freezes_estimate_usec(r, took) <= r->freeze_usec)
+		return pauses_is_shorter(freezes_last_usec(r), took);
+	return pauses_is_shorter(took, previous);
+}
+
 /* Returns whether another round follows. The duration of an unfinished round predicts nothing. */
 static bool end_round(struct rollout *r)
 {
@@ -60,11 +73,22 @@ static bool end_round(struct rollout *r)
 		r->repeats += repeat;
 		return repeat;
 	}
-	if (r->rounds - r->repeats < ROUNDS_MAX && took > ROUND_SHORT_USEC && took < previous)
-		return true;
-	if (r->rounds > 1 && took > ROUND_LONG_USEC)
+	return may_shorten(r, took, previous);
+}
+
+/* Refuses a freeze that could not end in time. */
+static enum phase_result end_rounds(struct rollout *r)
+{
+	const uint64_t took = r->previous_round_usec;
+	const uint64_t estimate = took == UINT64_MAX ? 0 : freezes_estimate_usec(r, took);
+
+	if (estimate > r->freeze_usec)
+		return freezes_refuse(r, estimate);
+	if (r->rounds > 1 && took > ROUND_LONG_USEC && took != UINT64_MAX)
 		announce_pause(r, took);
-	return false;
+	for (size_t i = 0; i < r->n_moves; i++)
+		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);
+	return PHASE_DONE;
 }
 
 enum phase_result phase_copy_start(struct rollout *r)
@@ -86,7 +110,5 @@ enum phase_result phase_copy_poll(struct rollout *r)
 		begin_round(r);
 		return moves_poll(r, poll_pass);
 	}
-	for (size_t i = 0; i < r->n_moves; i++)
-		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);
-	return PHASE_DONE;
+	return end_rounds(r);
 }

@@ -84,9 +84,9 @@ static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
 
 		if (!copy->capture)
 			continue;
-		if (captures_kind(r) == CAPTURE_STANDBY && would_be_lost(r, copy))
+		if (move->survey.standby && would_be_lost(r, copy))
 			return refuse_standby(r, move->survey.to, copy);
-		if (captures_kind(r) == CAPTURE_STANDBY && copy->capture->kind == CAPTURE_STANDBY)
+		if (move->survey.standby && copy->capture->kind == CAPTURE_STANDBY)
 			move->basis = MAX2(move->basis, copy->generation);
 		else if (streq(copy->capture->name, name))
 			return rollout_failf(
@@ -172,6 +172,11 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 			rollout_note(r, "%s", *note);
 		if (warning)
 			rollout_note(r, "warning: %s", warning);
+		if (surveys[i].standby && captures_kind(r) == CAPTURE_EXPORT)
+			rollout_note(r,
+				     "the backup refreshes and reads the standby of volume %s on "
+				     "machine %s, because a snapshot lacks room",
+				     surveys[i].volume, surveys[i].to);
 	}
 	if (captures_kind(r) == CAPTURE_STANDBY)
 		warn_of_refresh(r, surveys);
@@ -190,7 +195,7 @@ static enum phase_result check(struct rollout *r)
 
 		move->survey.source = move->sides[SIDE_SOURCE].rpc.answer;
 		move->survey.target = move->sides[SIDE_TARGET].rpc.answer;
-		if (captures_kind(r) == CAPTURE_EXPORT &&
+		if (captures_kind(r) == CAPTURE_EXPORT && !move->survey.standby &&
 		    !streq(move->survey.from, move->survey.to))
 			move->survey.driver = (int)move_site_driver(
 				(enum volume_driver)move->survey.driver, move->survey.target);
@@ -200,7 +205,10 @@ static enum phase_result check(struct rollout *r)
 	if (move_check(surveys, r->n_moves, &failure) < 0)
 		return rollout_fail(r, &failure);
 	r->freezes = move_freezes(surveys, r->n_moves);
+	r->freeze_usec = freezes_limit_usec(r);
 	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++) {
+		surveys[i].max_pause = r->freeze_usec;
+		r->moves[i]->fits = move_fits_beside(surveys, r->n_moves, &surveys[i]);
 		r->moves[i]->survey.in_place = surveys[i].in_place;
 		result = take(r, i);
 	}

@@ -10,7 +10,7 @@ static bool is_snapshot(const struct move *move)
 
 static enum phase_result guard(struct rollout *r, struct move *move)
 {
-	return is_snapshot(move) && (captures_kind(r) == CAPTURE_STANDBY || move->mark)
+	return is_snapshot(move) && (move->survey.standby || move->mark)
 		       ? move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_GUARD)
 		       : PHASE_DONE;
 }

@@ -17,6 +17,8 @@ int captures_check(const struct deploy_request *request, struct failure *failure
 			!strv_contains(capture->volumes + i + 1, capture->volumes[i]);
 	for (size_t i = 0; valid && i < capture->sites.count; i++)
 		valid = name_valid(capture->sites.items[i].value);
+	for (size_t i = 0; valid && i < strv_count(capture->standbys); i++)
+		valid = pairs_get(&capture->sites, capture->standbys[i]) != NULL;
 	if (valid)
 		return 0;
 	return failure_set(failure, FAILURE_INVALID, NULL,
@@ -74,8 +76,10 @@ static int check_home(const struct rollout *r, const struct head_volume *record,
 static int check_volume(const struct rollout *r, const struct head_volume *record,
 			struct failure *why)
 {
-	const char *standby = r->request->capture->machine;
+	const struct capture_request *capture = r->request->capture;
 	const char *site = record ? captures_site(r, record->name) : NULL;
+	const char *standby =
+		record && strv_contains(capture->standbys, record->name) ? site : capture->machine;
 	int result = 0;
 
 	if (!record || record->uncommitted)

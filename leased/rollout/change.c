@@ -488,6 +488,8 @@ static void add_record(const struct rollout *r, struct head *head)
 		.driver = r->adopted_driver ? r->adopted_driver : VOLUME_DIR,
 		.generation = change->generation,
 		.unsaved = before && before->unsaved,
+		.max_pause = before ? before->max_pause : 0,
+		.pause_budget = before ? before->pause_budget : 0,
 	};
 	for (size_t i = 0; before && i < before->n_gaps; i++)
 		ancestry_add_gap(record, before->gaps[i].after, before->gaps[i].before);

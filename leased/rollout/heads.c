@@ -2,6 +2,7 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/pauses.h"
 #include "lib/model/rules/hostname.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
@@ -319,6 +320,7 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 		if (spec)
 			head->volumes[i].unsaved = !spec->backup;
 	}
+	pauses_take_manifest(head, rollout->manifest, base);
 }
 
 /* A namespace stays a branch until it is empty, and a deploy uses its name again. */

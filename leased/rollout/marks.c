@@ -28,13 +28,15 @@ static int check_standbys(const struct rollout *r, const struct move *move, stru
 static int take_capture(const struct rollout *r, struct move *move, struct failure *failure)
 {
 	const struct move_survey *survey = &move->survey;
+	const bool marked = captures_kind(r) == CAPTURE_EXPORT && survey->source->marks &&
+			    strv_contains(r->request->capture->marked, survey->volume);
 
-	if (captures_kind(r) == CAPTURE_STANDBY) {
+	if (survey->standby) {
 		move->mark = survey->source->marks ? survey->to : NULL;
+		move->offsite = marked;
 		return move->mark ? check_standbys(r, move, failure) : 0;
 	}
-	if (captures_kind(r) == CAPTURE_EXPORT && survey->source->marks &&
-	    strv_contains(r->request->capture->marked, survey->volume))
+	if (marked)
 		move->mark = REWIND_OFFSITE;
 	return 0;
 }

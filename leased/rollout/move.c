@@ -16,7 +16,9 @@ static struct move *move_new(const struct rollout *r, const struct plan_volume *
 
 	move->volume = volume;
 	move->survey = *survey;
-	move->survey.standby = captures_kind(r) == CAPTURE_STANDBY;
+	move->survey.standby =
+		captures_kind(r) == CAPTURE_STANDBY ||
+		(r->request->capture && strv_contains(r->request->capture->standbys, volume->name));
 	move->sides[SIDE_SOURCE].machine = survey->from;
 	move->sides[SIDE_SOURCE].generation = survey->generation;
 	move->sides[SIDE_TARGET].machine = survey->to;
@@ -168,10 +170,15 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		order.disposable = survey->role == ROLE_BRANCH;
 		order.resumable = move->resumable &&
 				  !(subject == SUBJECT_COPY_ABORT && r->cancelled && !r->yielded);
+		order.fits = move->fits;
 		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;
 	}
 	if (which == SIDE_TARGET && survey->role == ROLE_SNAPSHOT) {
-		capture.name = name = captures_name(r);
+		name = survey->standby ? xstrdup(STANDBY_NAME) : captures_name(r);
+		order.exported = survey->standby && capture.kind == CAPTURE_EXPORT;
+		if (survey->standby)
+			capture.kind = CAPTURE_STANDBY;
+		capture.name = name;
 		capture.revision = r->base->revision;
 		capture.source = survey->generation;
 		capture.proof = move->evidence->proof;
@@ -183,8 +190,12 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		order.age = move->age;
 		order.marks = move->marks;
 	}
-	if (subject == SUBJECT_COPY_GUARD)
+	if (subject == SUBJECT_COPY_GUARD) {
 		order.mark = (char *)move->mark;
+		order.offsite = move->offsite;
+	}
+	if (subject == SUBJECT_COPY_FREEZE && r->freeze_usec != FREEZE_USEC)
+		order.max_pause = r->freeze_usec;
 	if (subject == SUBJECT_COPY_TRIM || order.promote)
 		order.record = (struct head_volume *)head_volume(r->head, order.volume, NULL);
 	rpc_ask(r, &side->rpc, subject, side->machine, &order, AGENT_USEC);

@@ -44,7 +44,8 @@ struct pass {
 	int attempts;
 	struct ticket *ticket;
 	struct volume_step *failed; /* the source's answer in PASS_FAILING */
-	int64_t reported_ms;	    /* elapsed time in the last progress event; -1: none yet */
+	uint64_t work_usec;  /* what the last one would take as the final one; 0: not known */
+	int64_t reported_ms; /* elapsed time in the last progress event; -1: none yet */
 };
 struct move {
 	const struct plan_volume *volume; /* points into rollout->plan */
@@ -58,7 +59,7 @@ struct move {
 	bool guarded;  /* the volume has a standby */
 	bool verifies; /* both machines compare contents, unless the file system makes the copy */
 	bool has_partial; /* the target has a partial copy, whose size counts as room */
-	bool resumable;	  /* as in struct volume_order */
+	bool resumable, fits, offsite; /* as in struct volume_order */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct rpc peers; /* of the source, for the estimate of the pause */
@@ -107,6 +108,18 @@ char *captures_describe(const struct rollout *rollout);
 enum phase_result captures_plan(struct rollout *rollout);
 /* Adds the last revisions of the namespace's entries to rollout->head. */
 void captures_remember(struct rollout *rollout, const struct store_read *history);
+
+/* --- freezes.c: the limit of a rollout's freeze, and the record of its pause */
+/* Returns how long the writers may be frozen. The answers of the surveys must be valid. */
+uint64_t freezes_limit_usec(const struct rollout *r);
+/* Returns the estimated freeze after a last round of this duration, or 0 if nothing limits it. */
+uint64_t freezes_estimate_usec(const struct rollout *r, uint64_t round_usec);
+/* Returns the last pause for the standbys that the rollout refreshes, or 0. */
+uint64_t freezes_last_usec(const struct rollout *r);
+/* Fails the rollout, because its freeze would take this long. */
+enum phase_result freezes_refuse(struct rollout *r, uint64_t usec);
+/* Records the pause or its refusal in the entry that closes the rollout. */
+void freezes_record(const struct rollout *r, struct head *head);
 
 /* --- pass.c: sends the changes of a volume once */
 void pass_begin(struct move *move, bool final);

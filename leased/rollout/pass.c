@@ -108,6 +108,7 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 	}
 	move->evidence->passes++;
 	move->pass.ended_early = step->ended_early;
+	move->pass.work_usec = (uint64_t)step->work_ms * 1000;
 	/* After the final pass, the confirmation waits for the target. */
 	enter(move, move->pass.final ? PASS_DONE : PASS_RECEIVING);
 	return PHASE_WAIT;

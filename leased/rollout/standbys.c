@@ -25,8 +25,9 @@ static bool has_standby(const struct rollout *r, const struct participant *p,
 
 	if (!p->listed || !p->list.answer)
 		return strv_contains(record->standbys, p->machine);
-	for (size_t i = 0; captures_kind(r) == CAPTURE_STANDBY && i < r->n_moves; i++)
-		if (r->moves[i]->kept && streq(r->moves[i]->survey.to, p->machine) &&
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (r->moves[i]->kept && r->moves[i]->survey.standby &&
+		    streq(r->moves[i]->survey.to, p->machine) &&
 		    streq(r->moves[i]->volume->name, record->name))
 			return true;
 	for (const struct volume_copy *copy; (copy = standbys_next(p, record->name, &cursor));)

@@ -54,7 +54,7 @@ int64_t captures_keep(const struct rollout *r, const struct move *move)
 		r->manifest ? manifest_volume(r->manifest, move->volume->name) : NULL;
 
 	if (captures_kind(r) != CAPTURE_DEPLOY)
-		return captures_kind(r) == CAPTURE_STANDBY;
+		return move->survey.standby;
 	return volume && volume->keep_snapshots ? volume->keep_snapshots : KEEP_SNAPSHOTS_DEFAULT;
 }
 

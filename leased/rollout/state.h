@@ -378,6 +378,8 @@ struct rollout {
 	/* When the current round began, and how long the previous one took. */
 	uint64_t round_usec, previous_round_usec;
 	bool freezes;	       /* the captures need a freeze */
+	uint64_t freeze_usec;  /* its limit */
+	uint64_t overrun_usec; /* what it would take or has taken, if that is more; otherwise 0 */
 	char *taken;	       /* when they were made; RFC 3339 */
 	bool copy_ended;       /* agentd has reported the end of a step of a copy */
 	int adopted_driver;    /* enum volume_driver of the copy that is adopted */

@@ -105,7 +105,7 @@ void protection_check_machine(const struct recovery_input *input, const char *ma
 
 /* The snapshots of a namespace exist at the same time. The problem names the first that does not
  * fit. */
-static void check_room(const struct head *head, const struct move_site *machines, size_t count,
+static void check_room(const struct head *head, const struct move_cluster *cluster,
 		       struct problem_list *problems)
 {
 	_cleanup_(strv_freep) char **volumes = NULL;
@@ -113,12 +113,12 @@ static void check_room(const struct head *head, const struct move_site *machines
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *record = &head->volumes[i];
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-		_cleanup_(pairs_free) struct pairs sites = { NULL, 0 };
+		_cleanup_(move_sites_clear) struct move_sites sites = { .standbys = NULL };
 
 		if (record->unsaved || record->mode == VOLUME_SHARED)
 			continue;
 		strv_push_unique(&volumes, xstrdup(record->name));
-		if (move_choose_sites(head, volumes, machines, count, &sites, &failure) == 0)
+		if (move_choose_sites(head, volumes, cluster, &sites, &failure) == 0)
 			continue;
 		problem_add(problems, PROBLEM_BACKUP_LACKS_ROOM, OBJECT_OF(head->ns, record->name),
 			    next_of_failure(&failure), "the next off-site backup would fail: %s",
@@ -132,12 +132,14 @@ void protection_check_room(const struct recovery_input *input, struct problem_li
 	const struct plan_input *cluster = &input->cluster;
 	_cleanup_free_ struct move_site *machines =
 		xcalloc(cluster->n_machines + 1, sizeof(*machines));
+	const struct move_cluster sites = { machines, cluster->n_machines,
+					    input->request->offsite };
 
 	for (size_t i = 0; i < cluster->n_machines; i++)
 		machines[i] = (struct move_site){ cluster->machines[i].member,
 						  cluster->machines[i].copies };
 	for (size_t i = 0; input->request->offsite && i < cluster->n_others; i++)
-		check_room(cluster->others[i].head, machines, cluster->n_machines, problems);
+		check_room(cluster->others[i].head, &sites, problems);
 }
 
 static int64_t saved_bytes(const struct offsite_state *offsite)
@@ -168,7 +170,8 @@ bool protection_needs_sizes(const struct recovery_input *input, const struct mac
 {
 	const struct risk_request *request = input->request;
 	const int64_t room = machine->copies->free_bytes,
-		      engine_room = (int64_t)machine->probe->disk_free;
+		      engine_room = (int64_t)machine->probe->disk_free +
+				    machine->copies->superseded_bytes;
 	const int64_t used = (int64_t)machine->probe->disk - engine_room;
 
 	if (!machine->copies->n_copies || room < 0)

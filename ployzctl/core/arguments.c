@@ -6,8 +6,8 @@ static const struct short_option global_shorts[] = {
 	{ 'h', "help" }, { 'o', "output" }, { 'v', "verbose" }, { 'y', "yes" }, { 0, NULL }
 };
 static const struct config_row shared_rows[] = {
-	OPTION_YES(""),	    OPTION_WHY(""), OPTION_DRY_RUN(""),
-	OPTION_VERBOSE(""), OPTION_WAIT,    CONFIG_END,
+	OPTION_YES(""), OPTION_WHY(""),	  OPTION_DRY_RUN(""), OPTION_VERBOSE(""),
+	OPTION_WAIT,	OPTION_MAX_PAUSE, CONFIG_END,
 };
 static const struct config_row yes_rows[] = { OPTION_YES(""), CONFIG_END };
 

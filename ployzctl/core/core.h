@@ -47,7 +47,8 @@ struct global_options {
 	/* These are set only for a verb that lists them among its options; see verbs.h. */
 	bool yes, dry_run, verbose;
 	char *why;
-	uint64_t wait; /* for a held lease, in microseconds; 0: the command fails at once */
+	uint64_t wait;	    /* for a held lease, in microseconds; 0: the command fails at once */
+	uint64_t max_pause; /* as in struct deploy_request */
 };
 
 /* Settings for connecting to a cluster, read from a file of `key = value` lines. */

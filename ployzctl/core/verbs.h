@@ -66,6 +66,10 @@ struct verb_options {
 #define OPTION_WAIT                                              \
 	SHARED_OPTION("wait", CONFIG_DURATION, wait, "DURATION", \
 		      "wait this long for a lease that another deploy holds, such as 10m")
+#define OPTION_MAX_PAUSE                                             \
+	SHARED_OPTION(                                               \
+		"max-pause", CONFIG_DURATION, max_pause, "DURATION", \
+		"freeze the writers for at most this long, in place of the volumes' `max_pause`")
 /* Their notes for a verb that deploys. */
 #define OPTION_DEPLOY_WHY OPTION_WHY("stored with the revision")
 #define OPTION_DEPLOY_DRY_RUN OPTION_DRY_RUN("show the plan, and change nothing")

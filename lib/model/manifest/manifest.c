@@ -442,6 +442,12 @@ static const struct codec_field volume_fields[] = {
 	FIELD(struct volume, standby, CODEC_BOOL, FOR_CONTINUITY, .initial = true),
 	FIELD(struct volume, backup, CODEC_BOOL, .flags = CODEC_OMIT, .initial = true,
 	      .feature = FEATURE_OFFSITE),
+	FIELD(struct volume, max_pause, CODEC_DURATION, .flags = CODEC_OMIT, .min = SECOND,
+	      .max = MAX_PAUSE_LIMIT_USEC, .feature = FEATURE_PAUSES,
+	      .note = "the longest freeze for a standby, snapshot, branch or backup; absent: 30s"),
+	FIELD(struct volume, pause_budget, CODEC_DURATION, .flags = CODEC_OMIT, .min = 10 * MSEC,
+	      .max = 15 * MINUTE, .feature = FEATURE_PAUSES,
+	      .note = "the pause that `ployzctl protect` may cause in 15 minutes; absent: 3s"),
 	FIELD_END,
 };
 const struct codec_schema volume_schema =

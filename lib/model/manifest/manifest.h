@@ -224,6 +224,7 @@ enum volume_mode {
 enum volume_driver { VOLUME_AUTO, VOLUME_BTRFS, VOLUME_ZFS, VOLUME_DIR };
 enum snapshot_policy { SNAPSHOT_NEVER, SNAPSHOT_BEFORE_DEPLOY };
 #define KEEP_SNAPSHOTS_DEFAULT 3
+#define MAX_PAUSE_LIMIT_USEC (24 * 3600 * 1000000LL)
 struct volume {
 	char *name; /* its key in the manifest; must be the first member */
 	int mode;
@@ -235,6 +236,8 @@ struct volume {
 	int64_t keep_snapshots; /* 0: KEEP_SNAPSHOTS_DEFAULT */
 	bool backup;		/* an off-site backup saves it */
 	bool standby;		/* `volume standby --all` includes it, if `backup` is set too */
+	uint64_t max_pause;	/* µs for which a copy may freeze its writers; 0: FREEZE_USEC */
+	uint64_t pause_budget;	/* µs of pause in PAUSE_PERIOD_USEC; 0: PAUSE_BUDGET_USEC */
 	json_t *unknown;
 };
 

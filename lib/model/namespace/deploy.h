@@ -147,6 +147,8 @@ struct capture_request {
 	char *machine;	    /* for a standby: the machine that gets it */
 	struct pairs sites; /* for an export: volume → machine that gets it, if not its own */
 	char **marked;	    /* for the export of a backup: the volumes that get its mark */
+	char **standbys;    /* those of `sites` whose copy becomes the volume's standby */
+	bool backup;	    /* the export is that of a backup */
 	int64_t rate;	    /* as in struct relocation */
 	bool yields;	    /* it ends when another change needs the namespace */
 };
@@ -181,6 +183,7 @@ struct deploy_request {
 	struct pairs hostnames;	 /* recover: as in the head of the backup */
 	char **pull;		 /* as in struct plan_request */
 	bool no_port_check;	 /* a new instance need not answer as the old one does */
+	uint64_t max_pause;	 /* replaces that of the volumes; 0: it does not */
 	struct failover_terms *failover; /* failover only */
 	struct takeover *takeover;	 /* deploy only */
 };

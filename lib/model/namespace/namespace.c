@@ -105,6 +105,18 @@ static const struct codec_field gap_fields[] = {
 };
 static const struct codec_schema gap_schema = SCHEMA(gap);
 
+#define PAUSE_FIELD(type, member, note_) \
+	FIELD(type, member, CODEC_DURATION, .flags = CODEC_OMIT, .max = INT64_MAX, .note = (note_))
+
+static const struct codec_field volume_pause_fields[] = {
+	PAUSE_FIELD(struct volume_pause, took, "if it was refused: what it would have taken"),
+	FIELD(struct volume_pause, at, CODEC_STRING, .max = 40, .note = "when its deploy began"),
+	FIELD(struct volume_pause, refused, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the freeze may not last that long"),
+	FIELD_END,
+};
+const struct codec_schema volume_pause_schema = SCHEMA(volume_pause);
+
 static const struct codec_field head_volume_fields[] = {
 	FIELD(struct head_volume, name, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct head_volume, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -125,6 +137,12 @@ static const struct codec_field head_volume_fields[] = {
 	      .note = "machines on which a deploy has last seen a standby"),
 	FIELD(struct head_volume, unsaved, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the last manifest that named the volume had backup: false"),
+	PAUSE_FIELD(struct head_volume, max_pause, "as in that manifest"),
+	PAUSE_FIELD(struct head_volume, pause_budget, "as in that manifest"),
+	FIELD(struct head_volume, standby_pause, CODEC_POINTER, .schema = &volume_pause_schema,
+	      .note = "the freeze for the last refresh of its standby"),
+	FIELD(struct head_volume, backup_pause, CODEC_POINTER, .schema = &volume_pause_schema,
+	      .note = "the freeze for its last backup, if that was refused"),
 	FIELD_END,
 };
 const struct codec_schema head_volume_schema = {

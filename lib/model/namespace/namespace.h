@@ -69,6 +69,12 @@ struct gap {
 	int64_t after; /* of the snapshot on which a failover continued; 0: the data is new */
 	int64_t before;
 };
+/* The freeze for the last standby or backup of a volume. */
+struct volume_pause {
+	uint64_t took; /* µs; with `refused`, what it would have taken */
+	char *at;      /* when its deploy began; RFC 3339 */
+	bool refused;  /* the copy has failed, because the freeze may not last that long */
+};
 /* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
  * per machine. The record is kept even after the service that mounts the volume is removed. */
 struct head_volume {
@@ -87,6 +93,9 @@ struct head_volume {
 	struct gap *rewound;
 	char **standbys; /* the machines on which a deploy has last seen a standby */
 	bool unsaved;	 /* the last manifest that named it had `backup: false` */
+	uint64_t max_pause, pause_budget;   /* as in that manifest */
+	struct volume_pause *standby_pause; /* NULL: not known */
+	struct volume_pause *backup_pause;  /* NULL unless it was refused */
 };
 struct open_deploy {
 	char *deploy;
@@ -172,6 +181,7 @@ struct head {
 DEFINE_MODEL(slot);
 DEFINE_MODEL(open_deploy);
 DEFINE_MODEL(head_service);
+DEFINE_MODEL(volume_pause);
 DEFINE_MODEL(head_volume);
 DEFINE_MODEL(head_revision);
 DEFINE_MODEL(head);

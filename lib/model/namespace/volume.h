@@ -50,6 +50,10 @@ struct capture {
 	int proof;	  /* enum proof */
 	bool written;	  /* a deploy that promoted it has started a container on it */
 	char *mark;	  /* the site of the mark that it has left at its source, or NULL */
+	int64_t bytes;	  /* its disk space; 0: not known */
+	/* For a standby whose volume has since lost most of its data: when it is deleted; RFC 3339.
+	 */
+	char *held;
 };
 /* The last write of its volume that a copy has. */
 struct data_age {
@@ -80,7 +84,8 @@ struct volume_copy {
 	struct capture *capture; /* set in COPY_KEPT, and while a snapshot is being promoted */
 	bool resumable;		 /* in COPY_RECEIVING: a later deploy may continue from its files */
 	char *expires; /* for such a copy whose deploy has failed: when it is deleted; RFC 3339 */
-	struct data_age *age; /* NULL: it is live or a snapshot, or from an earlier release */
+	int64_t superseded_bytes; /* for such a copy that was a standby: its disk space */
+	struct data_age *age;	  /* NULL: it is live or a snapshot, or from an earlier release */
 	/* The remaining fields are observed, and never stored. */
 	struct capture_marks *marks; /* NULL: it has none */
 	char *engine_name;
@@ -113,13 +118,15 @@ struct volume_listed {
 	struct volume_copy *image_data;
 	size_t n_image_data;
 	bool measuring;
-	bool verifies; /* the machine compares the contents of the copies that it sends or receives
-			*/
-	bool promotes; /* a snapshot there can itself become its volume */
-	bool resumes;  /* the machine accepts `resumable` in an order */
-	bool marks;    /* the machine records ages and marks, and can read a replaced copy */
-	int64_t free_bytes; /* space for new volumes; -1: unknown */
-	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
+	bool verifies;	/* the machine compares the contents of the copies that it sends or receives
+			 */
+	bool promotes;	/* a snapshot there can itself become its volume */
+	bool resumes;	/* the machine accepts `resumable` in an order */
+	bool marks;	/* the machine records ages and marks, and can read a replaced copy */
+	bool continues; /* it takes `exported`, `max_pause` and `offsite` in an order */
+	int64_t free_bytes;	  /* space for new volumes; -1: unknown */
+	int64_t superseded_bytes; /* the part of it that superseded standbys must give up first */
+	int64_t pool_bytes;	  /* the same for the driver btrfs; -1: see `pool_problem` */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
 	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
 	char *hint;	    /* next step for `problem` */
@@ -140,13 +147,17 @@ struct volume_order {
 	/* Generation of the volume on this machine: for clone the original, for receive a similar
 	 * copy that shortens the first pass; 0: none. */
 	int64_t basis;
-	bool native;	 /* the passes are btrfs streams */
-	bool guarded;	 /* see struct volume_copy */
-	bool disposable; /* a failed deploy removes it even if a container has run on it */
-	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
-	bool create;	 /* for provide: it may not exist yet */
-	bool input;	 /* for adopt: the data is an archive from the operator */
-	bool promote;	 /* for adopt: the copy is a snapshot, and becomes the volume */
+	bool native;	    /* the passes are btrfs streams */
+	bool guarded;	    /* see struct volume_copy */
+	bool disposable;    /* a failed deploy removes it even if a container has run on it */
+	bool resumable;	    /* for receive: see struct volume_copy; for abort: such a copy stays */
+	bool fits;	    /* it has room beside the machine's superseded standbys */
+	bool exported;	    /* for keep: the standby is about to be exported */
+	bool offsite;	    /* for guard: the capture also leaves the mark of a backup */
+	uint64_t max_pause; /* for freeze: µs; 0: FREEZE_USEC */
+	bool create;	    /* for provide: it may not exist yet */
+	bool input;	    /* for adopt: the data is an archive from the operator */
+	bool promote;	    /* for adopt: the copy is a snapshot, and becomes the volume */
 	struct capture *capture;     /* the copy becomes a snapshot */
 	struct data_age *age;	     /* of its data; NULL: not known */
 	struct capture_marks *marks; /* those of the copy that it succeeds, or NULL */
@@ -163,9 +174,11 @@ struct ticket {
 	char *token;
 	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
 	int64_t pass;
-	bool basis;    /* the target has a similar copy */
-	bool blocks;   /* the target compares the sums of blocks */
-	char *standby; /* the target's id if the copy becomes a standby, otherwise NULL */
+	bool basis;	 /* the target has a similar copy */
+	bool blocks;	 /* the target compares the sums of blocks */
+	char *standby;	 /* the target's id if the copy becomes a standby, otherwise NULL */
+	bool keeps;	 /* a later refresh may continue from the state of these passes */
+	char *continues; /* the deploy whose standby the target has taken over unchanged, or NULL */
 };
 /* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
 struct volume_send {
@@ -192,7 +205,9 @@ struct volume_step {
 	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */
 	int64_t files;	       /* send, adopt: changed entries; confirm: all entries */
 	int64_t elapsed_ms;
-	char *digest;	/* confirm: digest of the names and metadata */
+	int64_t work_ms;    /* send: the part that a final pass would need too; 0: not known */
+	int64_t disk_bytes; /* confirm: disk space in use */
+	char *digest;	    /* confirm: digest of the names and metadata */
 	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
 			   read */
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */

@@ -125,6 +125,22 @@ char *ancestry_snapshot_step(const struct volume_copy *copy, const char *machine
 			 copy->ns, copy->volume, machine, (long long)copy->generation);
 }
 
+bool ancestry_is_held(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return copy->capture->held &&
+	       !(record && record->rewound && record->rewound->after == ancestry_epoch(copy));
+}
+
+char *ancestry_held_text(const struct volume_copy *copy, const char *machine)
+{
+	_cleanup_free_ char *size = size_human((uint64_t)copy->capture->bytes);
+
+	return xasprintf("volume %s/%s has lost more than half of its data, so its standby of %s "
+			 "(%s) stays on machine %s until %s",
+			 copy->ns, copy->volume, copy->capture->taken ?: "unknown age", size,
+			 machine, copy->capture->held);
+}
+
 const struct head_volume *ancestry_needs_image(const struct head *head,
 					       const struct head_service *service,
 					       const char *machine)

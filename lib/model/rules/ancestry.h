@@ -46,6 +46,11 @@ char *ancestry_ahead_step(const char *ns, const struct head_volume *record, cons
 			  int64_t generation);
 /* Returns the next step for a snapshot or standby that is not an ancestor. The caller owns it. */
 char *ancestry_snapshot_step(const struct volume_copy *copy, const char *machine);
+/* Whether the standby stays because its volume has lost most of its data, and has not been restored
+ * from it. `record` may be NULL. */
+bool ancestry_is_held(const struct head_volume *record, const struct volume_copy *copy);
+/* Describes such a standby. The caller owns the result. */
+char *ancestry_held_text(const struct volume_copy *copy, const char *machine);
 /* Returns a volume (borrowed) that has a standby on `machine`, and on whose own machine all
  * instances of the service run, so that a failover needs their image; or NULL. */
 const struct head_volume *ancestry_needs_image(const struct head *head,

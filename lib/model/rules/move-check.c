@@ -79,8 +79,8 @@ const struct volume_copy *move_partial(const struct volume_listed *listed, const
 	for (size_t i = 0; listed && i < listed->n_copies; i++) {
 		const struct volume_copy *copy = &listed->copies[i];
 
-		if (copy->resumable && !copy->absent && streq(copy->ns, ns) &&
-		    (!volume || streq(copy->volume, volume)) &&
+		if (copy->resumable && !copy->absent && !copy->superseded_bytes &&
+		    streq(copy->ns, ns) && (!volume || streq(copy->volume, volume)) &&
 		    (!newest || copy->generation > newest->generation))
 			newest = copy;
 	}
@@ -301,6 +301,32 @@ int64_t move_needed(const struct move_survey *surveys, size_t count,
 static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)
 {
 	return move_room(survey) < 0 || move_room(survey) >= move_needed(surveys, count, survey);
+}
+
+/* Returns the disk space of the superseded standby from which the copy continues. */
+static int64_t reused_bytes(const struct move_survey *survey)
+{
+	const struct volume_listed *listed = survey->target;
+	int64_t bytes = 0;
+
+	for (size_t i = 0; move_is_resumable(survey) && i < listed->n_copies; i++)
+		if (streq(listed->copies[i].ns, survey->to_ns) &&
+		    streq(listed->copies[i].volume, survey->volume))
+			bytes += listed->copies[i].superseded_bytes;
+	return bytes;
+}
+
+bool move_fits_beside(const struct move_survey *surveys, size_t count,
+		      const struct move_survey *survey)
+{
+	int64_t room = move_room(survey) - survey->target->superseded_bytes;
+
+	if (survey->driver == VOLUME_BTRFS)
+		return true;
+	for (size_t i = 0; i < count; i++)
+		if (streq(surveys[i].to, survey->to))
+			room += reused_bytes(&surveys[i]);
+	return move_room(survey) < 0 || room >= move_needed(surveys, count, survey);
 }
 
 bool move_refreshes(const struct move_survey *survey)

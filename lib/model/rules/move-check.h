@@ -5,7 +5,7 @@
 #include "lib/model/cluster/mesh.h"
 #include "lib/model/namespace/volume.h"
 
-#define FREEZE_USEC (30 * 1000000ull) /* agentd resumes frozen containers after this time */
+#define FREEZE_USEC (30 * 1000000ull) /* the limit of a freeze without `max_pause` */
 
 enum move_role {
 	ROLE_MOVE,     /* the new copy replaces its source */
@@ -33,9 +33,10 @@ struct move_survey {
 	const struct volume_listed *source; /* includes the sizes */
 	const struct volume_listed *target; /* includes them if it has a partial copy */
 	const struct fill *fill;	    /* NULL unless the plan has one for this copy */
-	int64_t replaced; /* with `fill`: generation of the recorded copy on `to`; 0: none */
-	bool standby;	  /* the new copy becomes one */
-	bool in_place;	  /* set by move_check() */
+	int64_t replaced;   /* with `fill`: generation of the recorded copy on `to`; 0: none */
+	bool standby;	    /* the new copy becomes one */
+	bool in_place;	    /* set by move_check() */
+	uint64_t max_pause; /* µs for which the writers may be frozen; 0: FREEZE_USEC */
 	/* Round-trip times from `from` to `to`, and to the machine of the rollout; 0: not known. */
 	uint64_t target_rtt_usec, rollout_rtt_usec;
 };
@@ -47,7 +48,8 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 /* Returns the copy that is read (borrowed), or NULL if its machine does not have it. */
 const struct volume_copy *move_source(const struct move_survey *survey);
 /* Returns the newest partial copy (borrowed) of a volume, or of any if `volume` is NULL; or NULL.
- * `listed` may be NULL. */
+ * A superseded standby does not count, because it is part of the free space. `listed` may be NULL.
+ */
 const struct volume_copy *move_partial(const struct volume_listed *listed, const char *ns,
 				       const char *volume);
 /* Checks the copy that is read, and the helpers of both machines. This function and the other
@@ -70,6 +72,9 @@ bool move_is_resumable(const struct move_survey *survey);
 /* Returns the bytes that the copies need where that of `survey` is created. */
 int64_t move_needed(const struct move_survey *surveys, size_t count,
 		    const struct move_survey *survey);
+/* Whether they have that room even if the superseded standbys of other volumes stay. */
+bool move_fits_beside(const struct move_survey *surveys, size_t count,
+		      const struct move_survey *survey);
 /* Returns the lines that announce METHOD_IN_PLACE, a partial copy, or a source that a container may
  * have changed. The caller owns the list, which may be NULL. */
 char **move_notes(const struct move_survey *survey);

@@ -107,9 +107,12 @@ char *move_pause_text(const struct move_survey *surveys, size_t count)
 			"estimated pause: %s, plus the time that the services need to stop "
 			"and to become ready",
 			estimate);
-	if (usec)
-		return xasprintf("estimated pause of namespace %s: %s, and at most %llu s",
-				 surveys->ns, estimate, FREEZE_USEC / 1000000);
+	if (usec) {
+		_cleanup_free_ char *limit = duration_human(surveys->max_pause ?: FREEZE_USEC);
+
+		return xasprintf("estimated pause of namespace %s: %s, and at most %s", surveys->ns,
+				 estimate, limit);
+	}
 	return count && move_captures(surveys)
 		       ? xasprintf("namespace %s is not paused", surveys->ns)
 		       : NULL;

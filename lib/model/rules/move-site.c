@@ -1,4 +1,4 @@
-/* Chooses the machines that have room for the temporary snapshots of a backup (pure). */
+/* Chooses the machines that have room for the temporary snapshots of a backup (pure decision). */
 #include "lib/model/rules/move-site.h"
 
 #include <stdlib.h>
@@ -6,10 +6,12 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/rules/move-check.h"
+#include "lib/model/rules/rewind.h"
 
 struct choice {
 	const struct move_site *machines;
 	size_t n_machines;
+	const struct offsite_state *offsite;
 	struct move_survey *placed; /* has space for all volumes */
 	size_t n_placed;
 };
@@ -33,6 +35,7 @@ static bool survey_at_home(const struct choice *choice, const struct head *head,
 		*survey = (struct move_survey){
 			.role = ROLE_SNAPSHOT,
 			.ns = head->ns,
+			.to_ns = head->ns,
 			.volume = volume,
 			.from = record->machine,
 			.to = record->machine,
@@ -96,33 +99,116 @@ static int refuse(const struct move_survey *best, int64_t lacking, struct failur
 		best->ns, best->volume, best->to, size);
 }
 
-/* A machine's own volumes get its room before those of other machines do. */
+/* Returns the machine with the newest standby that a backup may refresh, or NULL. A volume that has
+ * gone back in time has none, because its new standby would rank before the copy with newer data.
+ */
+static const struct move_site *standby_site(const struct choice *choice, const struct head *head,
+					    const struct move_survey *home)
+{
+	const struct head_volume *record = head_volume(head, home->volume, NULL);
+	const struct volume_copy *live = move_source(home), *newest = NULL;
+	const struct move_site *found = NULL;
+
+	if (!home->source->continues || rewind_lacked_backup(record, live, choice->offsite))
+		return NULL;
+	for (size_t i = 0; i < choice->n_machines; i++) {
+		const struct move_site *site = &choice->machines[i];
+
+		for (size_t j = 0; site->listed && j < site->listed->n_copies; j++) {
+			const struct volume_copy *copy = &site->listed->copies[j];
+
+			if (rewind_lacks_standby(record, live, copy))
+				return NULL;
+			if (streq(copy->ns, head->ns) && ancestry_is_standby(record, copy) &&
+			    site->listed->continues && !streq(site->member->id, home->from) &&
+			    (!newest || ancestry_is_newer(copy, newest))) {
+				newest = copy;
+				found = site;
+			}
+		}
+	}
+	return found;
+}
+
+/* Places the copy as the volume's next standby, and returns true, if that has room. */
+static bool place_as_standby(struct choice *choice, const struct head *head,
+			     const struct move_survey *home)
+{
+	const struct move_site *site = standby_site(choice, head, home);
+	struct move_survey survey = *home;
+
+	if (!site)
+		return false;
+	survey.to = site->member->id;
+	survey.target = site->listed;
+	survey.standby = true;
+	if (move_check_ends(&survey, NULL) < 0 || room_left(choice, &survey) < 0)
+		return false;
+	choice->placed[choice->n_placed++] = survey;
+	return true;
+}
+
+static bool place_at_home(struct choice *choice, const struct move_survey *home)
+{
+	if (move_room(home) >= 0 && room_left(choice, home) < 0)
+		return false;
+	choice->placed[choice->n_placed++] = *home;
+	return true;
+}
+
+/* If one volume lacks room, all standbys are refreshed, so that they keep showing one instant.
+ * A machine's own volumes get its room before the snapshots of other machines do. */
+static int place_all(struct choice *choice, const struct head *head, struct move_survey *homes,
+		     size_t count, struct failure *failure)
+{
+	size_t n_left = 0;
+
+	while (choice->n_placed < count && place_at_home(choice, &homes[choice->n_placed]))
+		continue;
+	if (choice->n_placed == count)
+		return 0;
+	choice->n_placed = 0;
+	for (size_t i = 0; i < count; i++)
+		if (!place_as_standby(choice, head, &homes[i]) && !place_at_home(choice, &homes[i]))
+			homes[n_left++] = homes[i];
+	for (size_t i = 0; i < n_left; i++) {
+		const struct move_survey best = best_site(choice, &homes[i]);
+		const int64_t left = room_left(choice, &best);
+
+		if (left < 0)
+			return refuse(&best, -left, failure);
+		choice->placed[choice->n_placed++] = best;
+	}
+	return 0;
+}
+
 int move_choose_sites(const struct head *head, char *const *volumes,
-		      const struct move_site *machines, size_t n_machines, struct pairs *sites,
+		      const struct move_cluster *cluster, struct move_sites *ret,
 		      struct failure *failure)
 {
 	const size_t n_volumes = strv_count(volumes);
 	_cleanup_free_ struct move_survey *homes = xcalloc(n_volumes + 1, sizeof(*homes));
 	_cleanup_free_ struct move_survey *placed = xcalloc(n_volumes + 1, sizeof(*placed));
-	struct choice choice = { machines, n_machines, placed, 0 };
-	size_t n_homes = 0, n_left = 0;
+	struct choice choice = { cluster->machines, cluster->n_machines, cluster->offsite, placed,
+				 0 };
+	size_t n_homes = 0;
+	int r = 0;
 
 	for (size_t i = 0; i < n_volumes; i++)
 		n_homes += survey_at_home(&choice, head, volumes[i], &homes[n_homes]);
 	qsort(homes, n_homes, sizeof(*homes), largest_first);
-	for (size_t i = 0; i < n_homes; i++)
-		if (move_room(&homes[i]) < 0 || room_left(&choice, &homes[i]) >= 0)
-			placed[choice.n_placed++] = homes[i];
-		else
-			homes[n_left++] = homes[i];
-	for (size_t i = 0; i < n_left; i++) {
-		const struct move_survey best = best_site(&choice, &homes[i]);
-		const int64_t left = room_left(&choice, &best);
-
-		if (left < 0)
-			return refuse(&best, -left, failure);
-		placed[choice.n_placed++] = best;
-		pairs_add(sites, best.volume, best.to);
+	r = place_all(&choice, head, homes, n_homes, failure);
+	for (size_t i = 0; r == 0 && i < choice.n_placed; i++) {
+		if (!streq(placed[i].to, placed[i].from))
+			pairs_add(&ret->sites, placed[i].volume, placed[i].to);
+		if (placed[i].standby)
+			strv_push(&ret->standbys, xstrdup(placed[i].volume));
 	}
-	return 0;
+	return r;
+}
+
+void move_sites_clear(struct move_sites *sites)
+{
+	pairs_free(&sites->sites);
+	strv_free(steal(sites->standbys));
 }

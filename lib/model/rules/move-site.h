@@ -4,6 +4,7 @@
 
 #include "lib/model/cluster/machine.h"
 #include "lib/model/namespace/volume.h"
+#include "lib/model/recovery/offsite.h"
 
 /* Both fields are borrowed. */
 struct move_site {
@@ -12,11 +13,24 @@ struct move_site {
 	const struct volume_listed *listed;
 };
 
-/* Adds to `sites`, as for struct capture_request, an active machine for each of the volumes whose
- * own machine lacks room. A volume that cannot be read is left out. Returns 0, or a negative errno
- * with `failure` if no machine has room for one of them. */
+/* What is known of the cluster; all fields are borrowed. */
+struct move_cluster {
+	const struct move_site *machines;
+	size_t n_machines;
+	const struct offsite_state *offsite; /* may be NULL */
+};
+/* These are the fields of struct capture_request. */
+struct move_sites {
+	struct pairs sites;
+	char **standbys;
+};
+void move_sites_clear(struct move_sites *sites);
+
+/* Chooses other machines if those of the volumes lack room: first those of their standbys, and then
+ * any active one. A volume that cannot be read is left out. Returns 0, or a negative errno with
+ * `failure` if no machine has room for one of them. The caller clears `ret` in both cases. */
 int move_choose_sites(const struct head *head, char *const *volumes,
-		      const struct move_site *machines, size_t n_machines, struct pairs *sites,
+		      const struct move_cluster *cluster, struct move_sites *ret,
 		      struct failure *failure);
 /* Returns the driver of such a snapshot on another machine than its volume's. */
 enum volume_driver move_site_driver(enum volume_driver driver, const struct volume_listed *target);

@@ -36,8 +36,9 @@ enum job_kind {
 	JOB_DISK,
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,
-	JOB_SWAP, /* exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`
-		   */
+	/* Exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`. With
+	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
+	JOB_SWAP,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
@@ -63,16 +64,18 @@ struct volume_job {
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* 1 + the passes that have succeeded */
 	int64_t pid, signal;
-	char **skip;   /* JOB_FILES: paths that do not count, each beginning with ./ */
-	int64_t most;  /* JOB_FILES: it ends after this many; 0: no limit */
-	char *standby; /* the machine that gets a standby from these passes, or NULL */
+	char **skip;	  /* JOB_FILES: paths that do not count, each beginning with ./ */
+	int64_t most;	  /* JOB_FILES: it ends after this many; 0: no limit */
+	char *standby;	  /* the machine that gets a standby from these passes, or NULL */
+	int64_t compared; /* JOB_SWAP: µs since the epoch, after which no file has changed */
 	bool create;
-	bool blocks;  /* JOB_SEND: the receiver is not older, and compares the sums of blocks */
-	bool final;   /* JOB_SEND: no pass follows */
-	bool basis;   /* JOB_SEND: the receiver has a similar directory */
-	bool local;   /* JOB_SEND: the receiver is on this machine */
-	bool partial; /* JOB_RECEIVE: the pass is the first, and `path` has a partial copy */
-	bool frozen;  /* no pass follows, and the writers wait: the volume is not synced */
+	bool continues; /* JOB_SEND: `listing` is of the refresh whose files the receiver has */
+	bool blocks;	/* JOB_SEND: the receiver is not older, and compares the sums of blocks */
+	bool final;	/* JOB_SEND: no pass follows */
+	bool basis;	/* JOB_SEND: the receiver has a similar directory */
+	bool local;	/* JOB_SEND: the receiver is on this machine */
+	bool partial;	/* JOB_RECEIVE: the pass is the first, and `path` has a partial copy */
+	bool frozen;	/* no pass follows, and the writers wait: the volume is not synced */
 };
 /* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
  */

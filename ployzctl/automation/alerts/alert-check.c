@@ -3,6 +3,7 @@
 #include "ployzctl/automation/alerts/alerts.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/secrets/secrets.h"
+#include "ployzctl/client/workload/pacing.h"
 
 #define ORDER_MAX (4 * ALERT_MEMORY_MAX)
 #define HTTP_USEC (5 * 1000000ull)
@@ -60,6 +61,7 @@ static struct problem_list *unexpected_problems(const struct status *status,
 	struct problem_list *list = status_problems(status);
 	size_t kept = 0;
 
+	pacing_notes(status->snapshot, &status->timetable, list);
 	for (size_t i = 0; i < list->n_problems; i++) {
 		struct problem *problem = &list->problems[i];
 		const struct alert_problem *known = alert_memory_problem(memory, problem);

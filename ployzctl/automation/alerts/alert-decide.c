@@ -265,6 +265,12 @@ static void announce(struct alert_problem *entry, bool open, char *const *alerts
 	entry->owed = strv_copy(alerts);
 }
 
+/* A long pause is the price of a standby and no fault, so it is sent once. */
+static bool is_reminder_due(const struct alert_problem *entry)
+{
+	return !entry->repeat_ms && problem_kind_of(&entry->problem) != PROBLEM_PAUSE_LONG;
+}
+
 static void judge(struct alert_problem *entry, const struct alert_findings *findings,
 		  char *const *alerts)
 {
@@ -274,7 +280,7 @@ static void judge(struct alert_problem *entry, const struct alert_findings *find
 		entry->cause_ended = false;
 		announce(entry, true, alerts);
 	} else if (entry->found) {
-		if (entry->open ? !entry->repeat_ms : !entry->wait_ms && !entry->hold_ms)
+		if (entry->open ? is_reminder_due(entry) : !entry->wait_ms && !entry->hold_ms)
 			announce(entry, true, alerts);
 	} else if (entry->present && !findings->is_hidden(&entry->problem, findings->userdata)) {
 		entry->present = false;

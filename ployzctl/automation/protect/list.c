@@ -3,6 +3,7 @@
 #include "lib/model/rules/bound.h"
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/automation/protect/protect.h"
+#include "ployzctl/client/workload/pacing.h"
 
 #define NEXT_PROTECT "run `ployzctl protect`"
 #define NEXT_MACHINE "run `ployzctl machine add USER@HOST`"
@@ -198,9 +199,11 @@ static void add_standby(const struct listing *l, const char *object,
 {
 	_cleanup_free_ char *name = xasprintf("%s/%s", site->ns, site->volume);
 	_cleanup_free_ char *age = age_of(site->taken, l->now_usec);
-	_cleanup_free_ char *times = schedule_times_text(timetable_schedule(row));
+	const struct head *head = snapshot_head(l->status->snapshot, site->ns)->head;
+	_cleanup_free_ char *times = pacing_text(row, head, head_volume(head, site->volume, NULL));
 
 	if (add_stopped(l, object, row) || add_problem(l, object, PROBLEM_VOLUME_REWOUND, name) ||
+	    add_problem(l, object, PROBLEM_PAUSE_REFUSED, name) ||
 	    add_problem(l, object, PROBLEM_STANDBY_STALE, name) ||
 	    add_problem(l, object, PROBLEM_FAILOVER_REFUSED, name))
 		return;

@@ -25,7 +25,8 @@ static bool are_redundant(const struct deletion *deletion)
 		return false;
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		if (inventory_ancestry(deletion->targets[i]) != ANCESTRY_ANCESTOR ||
-		    advice_has_own_writes(deletion->targets[i]))
+		    advice_has_own_writes(deletion->targets[i]) ||
+		    ancestry_is_held(record->record, deletion->targets[i]->copy))
 			return false;
 	return true;
 }

@@ -66,10 +66,14 @@ static void print_costs(const struct protect_state *state, uint64_t every_usec)
 		      "schedule %s will copy each volume to a second machine every %s, also those "
 		      "of later namespaces:",
 		      PROTECT_STANDBY, every);
-	terminal_line(stderr, "  each standby takes the disk space of its volume");
+	terminal_line(stderr, "  each standby takes the disk space of its volume, and as much "
+			      "again while the disk has room");
 	terminal_line(
 		stderr,
 		"  each refresh pauses the volume's services while the last changes are copied");
+	terminal_line(
+		stderr,
+		"  a volume that needs more than about 3 s in 15 min is refreshed less often");
 	terminal_line(stderr,
 		      "  after a boot, a service with a standby waits until the store answers");
 	for (size_t i = 0; i < state->sites.count; i++) {

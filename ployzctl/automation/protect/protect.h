@@ -10,7 +10,6 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define PROTECT_HEAL "protect-heal"
-#define PROTECT_STANDBY "protect-standby"
 #define PROTECT_EVERY_USEC (15 * 60000000ULL)
 
 /* The int functions return 0, or an exit code after printing an error. */

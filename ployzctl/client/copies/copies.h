@@ -29,7 +29,7 @@ enum item_state {
 	ITEM_LOST,	  /* the machine is not a member */
 	/* No record names the copy. */
 	ITEM_INCOMING, /* the open deploy is creating it */
-	ITEM_PARTIAL,  /* a failed deploy has left it for its repetition */
+	ITEM_PARTIAL,  /* the next copy of its volume continues from it */
 	ITEM_REPLACED,
 	ITEM_UNRECORDED,
 	ITEM_IMAGE, /* an instance has it as a VOLUME of its image */
@@ -298,6 +298,15 @@ struct standby_sites {
 /* Like standby_choose() for the last of the sites, but it prints nothing, and leaves spare room. */
 void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
 		     const struct head *head, struct standby_sites *sites);
+
+/* --- standby-turns.c (pure decision) */
+
+/* Returns the volume (borrowed) because of whose pause the due run of the schedule leaves the site
+ * out, or NULL. The inventory has the namespace's release, and `sites` are those of its volumes. */
+const struct head_volume *standbys_waiting(const struct timetable_row *row,
+					   const struct inventory *inventory,
+					   const struct standby_sites *sites,
+					   const struct standby_site *site, uint64_t now_usec);
 
 /* --- standby-survey.c */
 

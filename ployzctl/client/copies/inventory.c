@@ -290,7 +290,7 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;
 	if (item->state == ITEM_STANDBY)
-		return live && streq(live->machine, item->machine) &&
+		return live && streq(live->machine, item->machine) && !item->copy->capture->held &&
 		       !rewind_lacks_standby(live->record, live->copy, item->copy);
 	return item->state == ITEM_REPLACED && (!volume_copy_is_complete(item->copy) ||
 						item->copy->target || (item->ancestor && live));

@@ -18,7 +18,7 @@ static bool is_older(const struct volume_copy *copy, uint64_t before_usec)
 }
 
 /* Nobody reads the warnings of a scheduled prune, so it keeps the copy that a restore has replaced.
- */
+ * It also keeps a superseded standby, without which the next refresh would write everything. */
 bool selection_has(const struct deletion *deletion, const struct inventory *inventory,
 		   const struct inventory_item *item)
 {
@@ -28,6 +28,7 @@ bool selection_has(const struct deletion *deletion, const struct inventory *inve
 		return item->copy && inventory_may_prune(inventory, item) &&
 		       !(deletion->ctl->schedule && item->discarded &&
 			 advice_has_own_writes(item)) &&
+		       !(deletion->ctl->schedule && item->copy->superseded_bytes) &&
 		       (!deletion->before_usec || is_older(item->copy, deletion->before_usec));
 	return (!deletion->snapshot || (capture && streq(capture->name, deletion->snapshot))) &&
 	       (!deletion->machine || streq(item->machine, deletion->machine)) &&

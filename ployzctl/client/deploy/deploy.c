@@ -124,6 +124,7 @@ int deploy_task_measure(struct deploy_task *task)
 
 	if (moves_measure(ctl, task->plan, origin, &moves, &failure) < 0)
 		return await_report(ctl, &failure);
+	moves_set_limit(moves, task->manifest, ctl->options.max_pause);
 	task->n_copies = moves_count(moves);
 	if (ctl->options.dry_run)
 		moves_show(ctl, moves);

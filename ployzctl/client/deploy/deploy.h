@@ -48,6 +48,8 @@ int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *ori
 void moves_free(struct moves *moves);
 DEFINE_CLEANUP(struct moves, moves_free);
 size_t moves_count(const struct moves *moves);
+/* Sets the limit of the freeze from `max_pause` unless that is 0, or else from the manifest. */
+void moves_set_limit(struct moves *moves, const struct manifest *manifest, uint64_t max_pause);
 const struct move_survey *moves_surveys(const struct moves *moves);
 /* Both show the bytes, the free space and the estimated pause. */
 void moves_print(const struct moves *moves, FILE *to);

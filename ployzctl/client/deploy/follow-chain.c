@@ -222,8 +222,17 @@ static int await_chain(struct ployzctl *ctl, const struct follow_options *option
 int follow_submit(struct ployzctl *ctl, const struct follow_options *options,
 		  struct deploy **ret_record)
 {
+	struct follow_options limited = *options;
+	struct deploy_request request;
+
 	assert(options->request);
-	return await_chain(ctl, options, ret_record);
+	if (!ctl->options.max_pause)
+		return await_chain(ctl, options, ret_record);
+	request = *options->request;
+	request.max_pause = ctl->options.max_pause;
+	limited.request = &request;
+	return features_require(ctl, FEATURE_PAUSES, "--max-pause")
+		       ?: await_chain(ctl, &limited, ret_record);
 }
 
 int follow_attach(struct ployzctl *ctl, const struct follow_options *options,

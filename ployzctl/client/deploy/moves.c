@@ -159,6 +159,20 @@ size_t moves_count(const struct moves *moves)
 	return moves->count;
 }
 
+void moves_set_limit(struct moves *moves, const struct manifest *manifest, uint64_t max_pause)
+{
+	uint64_t longest = 0;
+
+	for (size_t i = 0; manifest && i < moves->count; i++) {
+		const struct volume *spec = manifest_volume(manifest, moves->surveys[i].volume);
+
+		if (spec)
+			longest = MAX2(longest, spec->max_pause);
+	}
+	for (size_t i = 0; i < moves->count; i++)
+		moves->surveys[i].max_pause = max_pause ?: longest;
+}
+
 const struct move_survey *moves_surveys(const struct moves *moves)
 {
 	return moves->surveys;

@@ -1,5 +1,6 @@
 /* Finds the cause of each problem among the others, and orders the problems into groups (pure). */
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/workload/coverage.h"
 
 /* A daemon may notice a full disk this much later than its first effect. */
 #define NOTICE_USEC (60 * 1000000ULL)
@@ -300,6 +301,28 @@ static bool fails_writes(struct relation r)
 	return false;
 }
 
+static bool same_volume(struct relation r)
+{
+	return r.effect->head == r.cause->head && streq(r.effect->volume, r.cause->volume);
+}
+
+/* Whether the schedule makes the copy that was refused. */
+static bool copies_volume(struct relation r)
+{
+	const struct timetable *timetable = &r.all->status->timetable;
+	const struct timetable_row *row = map_get(&timetable->rows, r.effect->problem->object);
+	const struct head_volume *record =
+		r.cause->head ? head_volume(r.cause->head, r.cause->volume, NULL) : NULL;
+
+	if (!row || !record)
+		return false;
+	if (streq(row->name, OFFSITE_SCHEDULE))
+		return record->backup_pause != NULL;
+	return record->standby_pause && record->standby_pause->refused &&
+	       (row == coverage_schedule(timetable, NULL, NULL) ||
+		row == coverage_schedule(timetable, r.cause->head->ns, record->name));
+}
+
 /* --- the rules */
 
 #define KINDS(...) ((const enum problem_kind[]){ __VA_ARGS__, PROBLEM_UNKNOWN })
@@ -331,6 +354,8 @@ static const struct rule {
 	{ KINDS(PROBLEM_CHECK_FAILED), KINDS(PROBLEM_DAEMON_UNREACHABLE), answers_check },
 	{ KINDS(PROBLEM_QUORUM_UNHEALTHY), KINDS(MACHINE_KINDS), runs_store },
 	{ KINDS(PROBLEM_STANDBY_UNREACHABLE), KINDS(MACHINE_KINDS), same_machine },
+	{ KINDS(PROBLEM_STANDBY_STALE), KINDS(PROBLEM_PAUSE_REFUSED), same_volume },
+	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(PROBLEM_PAUSE_REFUSED), copies_volume },
 	{ KINDS(PROBLEM_DEPLOY_LEFTOVERS), KINDS(MACHINE_KINDS), has_leftovers },
 	{ KINDS(PROBLEM_PEER_UNREACHABLE, PROBLEM_ROUTE_UNSERVED), KINDS(PROBLEM_LINKS_DOWN),
 	  same_machine },

@@ -6,6 +6,7 @@
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/support.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/workload/pacing.h"
 #include "ployzctl/client/secrets/secrets.h"
 
 /* --- the store */
@@ -168,6 +169,7 @@ struct problem_list *status_problems(const struct status *status)
 	status_route_problems(status, problems);
 	status_tls_problems(status, problems);
 	status_schedule_problems(status, problems);
+	pacing_problems(status->snapshot, problems);
 	status_offsite_problems(status, problems);
 	status_alert_problems(status, problems);
 	readiness_problems(&status->workload, problems);
@@ -198,6 +200,8 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	note_trust(status->snapshot->trust, notes);
 	readiness_crowding(&status->workload, notes);
 	status_offsite_notes(status, notes);
+	readiness_held_notes(&status->workload, notes);
+	pacing_notes(status->snapshot, &status->timetable, notes);
 	status_nats_notes(status, notes);
 	status_abandoned_notes(status, notes);
 	status_restart_notes(status, notes);

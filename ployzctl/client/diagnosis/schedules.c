@@ -3,7 +3,7 @@
 
 #include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/client/workload/coverage.h"
+#include "ployzctl/client/workload/pacing.h"
 
 #define START_S 60 /* covers an election in the store, and the turns of all machines */
 #define TURNS_S 10
@@ -262,6 +262,8 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 {
 	const char *name = refresh->row->name, *ns = refresh->head->ns, *why = NULL;
 	const int64_t taken_s = refreshed_s(&status->workload, refresh, volume);
+	const int64_t delay_s =
+		(int64_t)(pacing_delay_usec(refresh->row, refresh->head, volume) / 1000000);
 	_cleanup_free_ char *taken = status_due_text(taken_s);
 	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
@@ -282,7 +284,8 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 					     "that schedule with one for `volume standby %s`",
 					     refresh->volume, ns);
 	} else if (!(taken_s && timetable_is_paused(refresh->row)) &&
-		   !is_late(status, refresh->row, taken_s ?: (int64_t)(commit_usec / 1000000))) {
+		   !is_late(status, refresh->row,
+			    taken_s ? taken_s + delay_s : (int64_t)(commit_usec / 1000000))) {
 		return false;
 	} else if (timetable_is_paused(refresh->row)) {
 		why = "is paused";

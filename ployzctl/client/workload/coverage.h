@@ -5,6 +5,8 @@
 #include "lib/store/timetable.h"
 #include "ployzctl/client/workload/workload.h"
 
+#define PROTECT_STANDBY "protect-standby" /* the schedule of `protect` */
+
 enum coverage {
 	COVERAGE_WANTED,
 	COVERAGE_BRANCH,

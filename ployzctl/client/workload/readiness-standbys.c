@@ -289,3 +289,21 @@ void readiness_standbys(const struct workload *workload, struct problem_list *pr
 			check_rewind(workload, head, &head->volumes[j], problems);
 	}
 }
+
+void readiness_held_notes(const struct workload *workload, struct problem_list *notes)
+{
+	for (size_t i = 0; i < workload->n_standbys; i++) {
+		const struct volume_copy *copy = workload->standbys[i].copy;
+		const char *machine = workload->standbys[i].machine;
+		_cleanup_free_ char *text = NULL, *step = NULL;
+
+		if (!copy->capture || copy->absent ||
+		    !ancestry_is_held(readiness_record(workload, copy), copy))
+			continue;
+		text = ancestry_held_text(copy, machine);
+		step = ancestry_snapshot_step(copy, machine);
+		problem_add(notes, PROBLEM_STANDBY_HELD,
+			    OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
+			    next_step_new("%s", step), "%s", text);
+	}
+}

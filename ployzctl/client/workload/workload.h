@@ -90,6 +90,8 @@ const struct standby *readiness_standby(const struct workload *workload, const c
 /* Returns the ids of the images that the standbys on `machine` need. The caller owns the list. */
 char **readiness_standby_images(const struct workload *workload, const char *machine);
 void readiness_standbys(const struct workload *workload, struct problem_list *problems);
+/* Adds a note for each standby that stays because its volume has lost most of its data. */
+void readiness_held_notes(const struct workload *workload, struct problem_list *notes);
 
 /* --- workload-state.c (pure) */
 

@@ -1,5 +1,6 @@
 /* `ployzctl risk`: shows what the loss of machines would cost, and how to recover from it. */
 #include "ployzctl/client/gateway/hosts.h"
+#include "ployzctl/client/workload/pacing.h"
 #include "ployzctl/cluster/machines/risk.h"
 
 struct risk_options {
@@ -101,6 +102,23 @@ static int check_cluster(struct ployzctl *ctl)
 	return await_report(ctl, &failure);
 }
 
+/* Adds the pauses that make standbys older than their schedule would. Returns like await_answer().
+ */
+static int add_pauses(struct ployzctl *ctl, struct risk *risk, struct failure *failure)
+{
+	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	int r = snapshot_read(ctl, &snapshot, failure);
+
+	if (r == 0)
+		r = schedules_read_commands(ctl, &timetable, failure);
+	if (r < 0)
+		return r;
+	pacing_problems(snapshot, &risk->found);
+	pacing_notes(snapshot, &timetable, &risk->found);
+	return 0;
+}
+
 int verb_risk(struct ployzctl *ctl, const struct command *command)
 {
 	const struct risk_options *options = command->options;
@@ -120,7 +138,8 @@ int verb_risk(struct ployzctl *ctl, const struct command *command)
 		code = choose(ctl, command, &lost);
 	if (code)
 		return code;
-	if (risk_gather(ctl, &(struct risk_request){ .machines = lost }, &risk, &failure) < 0)
+	if (risk_gather(ctl, &(struct risk_request){ .machines = lost }, &risk, &failure) < 0 ||
+	    add_pauses(ctl, risk, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&risk_schema, risk);

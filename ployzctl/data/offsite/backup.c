@@ -6,6 +6,7 @@
 #define RECIPIENT_LOG "backup" /* as record_list_seal() names it */
 
 static const struct config_row rows[] = {
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,
 };

@@ -40,12 +40,12 @@ char **save_choose_marked(const struct inventory *inventory, const struct offsit
 /* Gives the part of a rewound volume an epoch below the standby's, so that the standby, which has
  * the lost writes, ranks first. */
 void save_describe_data(const struct inventory *inventory, const struct offsite_state *state,
-			const struct volume_copy *snapshot, struct part *part)
+			const struct volume_copy *snapshot, bool asked, struct part *part)
 {
 	const struct rewind found =
 		advice_rewind(inventory, inventory_record(inventory, part->name), state);
 
-	part->marked = snapshot->capture->mark;
+	part->marked = asked && snapshot->capture->mark;
 	part->rewound = !part->marked && (found.standby || found.backup);
 	part->epoch = ancestry_epoch(snapshot);
 	if (part->rewound && found.standby)

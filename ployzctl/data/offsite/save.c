@@ -10,12 +10,13 @@ struct work {
 	struct saving *saving;
 	const char *ns;
 	struct saved_namespace *saved;
-	int64_t sequence;   /* of the commit that `saved` has */
-	char **volumes;	    /* those that are saved */
-	char **lost;	    /* those that have failed */
-	char *name;	    /* of the snapshot */
-	struct pairs sites; /* as in struct capture_request */
-	char **marked;	    /* likewise */
+	int64_t sequence; /* of the commit that `saved` has */
+	char **volumes;	  /* those that are saved */
+	char **lost;	  /* those that have failed */
+	char *name;	  /* of the snapshot */
+	char *deploy;	  /* that has taken it */
+	struct move_sites sites;
+	char **marked; /* as in struct capture_request */
 	struct inventory inventory;
 	struct turn_export *exports; /* one for each volume, once the snapshot exists */
 	size_t n_exports;
@@ -28,7 +29,8 @@ static void work_clear(struct work *work)
 	for (size_t i = 0; i < work->n_exports; i++)
 		free(work->exports[i].request.id);
 	free(work->exports);
-	pairs_free(&work->sites);
+	move_sites_clear(&work->sites);
+	free(work->deploy);
 	inventory_clear(&work->inventory);
 	saved_namespace_free(work->saved);
 	strv_free(work->volumes);
@@ -37,9 +39,25 @@ static void work_clear(struct work *work)
 	free(work->name);
 }
 
+/* Returns the snapshot or the standby that the backup has made, or NULL. */
 static const struct inventory_item *item_of(const struct work *work, const char *volume)
 {
+	for (size_t i = 0; work->sites.standbys && i < work->inventory.n_items; i++) {
+		const struct inventory_item *item = &work->inventory.items[i];
+
+		if (item->state == ITEM_STANDBY && streq(item->volume, volume) &&
+		    streq(item->copy->deploy, work->deploy))
+			return item;
+	}
 	return inventory_snapshot(&work->inventory, volume, work->name, NULL);
+}
+
+static void remove_snapshot(const struct work *work, const char *volume)
+{
+	const struct inventory_item *item = item_of(work, volume);
+
+	if (item && item->state == ITEM_SNAPSHOT)
+		deletion_remove_copy(work->saving->ctl, item, NULL);
 }
 
 /* Lists the namespace's copies. Reads the records again only if there are volumes to save. Returns
@@ -55,22 +73,23 @@ static int list_copies(struct work *work, enum inventory_depth depth)
 /* --- the volumes that can have a snapshot */
 
 /* Replaces the sites with those for these volumes, if there is room for all. */
-static int choose_sites(const struct work *work, char *const *volumes, struct pairs *sites,
+static int choose_sites(const struct work *work, char *const *volumes, struct move_sites *sites,
 			struct failure *failure)
 {
 	const struct inventory *inventory = &work->inventory;
 	_cleanup_free_ struct move_site *machines =
 		xcalloc(inventory->n_machines + 1, sizeof(*machines));
-	struct pairs chosen = { NULL, 0 };
+	const struct move_cluster cluster = { machines, inventory->n_machines,
+					      work->saving->turn.state };
+	struct move_sites chosen = { .standbys = NULL };
 	int r = 0;
 
 	for (size_t i = 0; i < inventory->n_machines; i++)
 		machines[i] = (struct move_site){ snapshot_member(inventory->snapshot,
 								  inventory->machines[i].id),
 						  inventory->machines[i].listed };
-	r = move_choose_sites(work->saved->head, volumes, machines, inventory->n_machines, &chosen,
-			      failure);
-	pairs_free(r < 0 ? &chosen : sites);
+	r = move_choose_sites(work->saved->head, volumes, &cluster, &chosen, failure);
+	move_sites_clear(r < 0 ? &chosen : sites);
 	if (r == 0)
 		*sites = chosen;
 	return r;
@@ -83,7 +102,7 @@ static int admit_volume(struct work *work, char *volume, struct failure *failure
 	const struct inventory_item *item = inventory_record(&work->inventory, volume);
 	_cleanup_free_ char *show = xasprintf("run `ployzctl volume show %s/%s`", work->ns, volume);
 	_cleanup_(strv_freep) char **together = strv_copy(work->volumes);
-	_cleanup_(pairs_free) struct pairs alone = { NULL, 0 };
+	_cleanup_(move_sites_clear) struct move_sites alone = { .standbys = NULL };
 	int r = 0;
 
 	if (item && advice_is_lost(item) && item->state != ITEM_OUTDATED)
@@ -195,7 +214,9 @@ static int capture(struct work *work, char *only)
 	free(work->name);
 	work->name = xasprintf("export-%s", id);
 	do {
-		struct capture_request wanted = { .kind = CAPTURE_EXPORT, .name = work->name };
+		struct capture_request wanted = { .kind = CAPTURE_EXPORT,
+						  .name = work->name,
+						  .backup = true };
 		struct deploy_request request = { .ns = (char *)work->ns, .capture = &wanted };
 		struct submitted submitted;
 
@@ -205,12 +226,15 @@ static int capture(struct work *work, char *only)
 		if (code || !work->volumes)
 			return code;
 		wanted.volumes = only ? one : work->volumes;
-		wanted.sites = work->sites;
+		wanted.sites = work->sites.sites;
+		wanted.standbys = work->sites.standbys;
 		strv_free(work->marked);
 		work->marked = save_choose_marked(&work->inventory, work->saving->turn.state,
 						  work->volumes, &work->saving->catalogue->link);
 		wanted.marked = work->marked;
 		request.plan_seq = work->sequence;
+		free(work->deploy);
+		request.deploy = work->deploy = id_new();
 		submitted = submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, &waiting);
 		code = submitted.succeeded ? 0 : submitted.code;
 	} while (waiting_repeats(ctl, &waiting) ||
@@ -243,8 +267,7 @@ static int exclude_failing(struct work *work)
 			code = list_copies(work, INVENTORY_STATES);
 		if (code)
 			return code;
-		if (item_of(work, *volume))
-			deletion_remove_copy(ctl, item_of(work, *volume), NULL);
+		remove_snapshot(work, *volume);
 	}
 	return 0;
 }
@@ -326,7 +349,8 @@ static int put_volume(struct work *work, struct turn_export *export, struct fail
 	if (r < 0)
 		return offsite_cannot(r, failure, "back up volume %s/%s", work->ns, volume);
 	part->name = xstrdup(volume);
-	save_describe_data(&work->inventory, saving->turn.state, item_of(work, volume)->copy, part);
+	save_describe_data(&work->inventory, saving->turn.state, item_of(work, volume)->copy,
+			   strv_contains(work->marked, volume), part);
 	strv_push(&saving->uploaded, xstrdup(part->snapshot));
 	codec_copy_into(&part_schema, array_add(work->saved->volumes, work->saved->n_volumes),
 			part);
@@ -359,7 +383,7 @@ static int put_volumes(struct work *work)
 			strv_push(&work->lost, xstrdup(volume));
 		}
 		if (!failure_is_transient(&failure))
-			deletion_remove_copy(ctl, item_of(work, volume), NULL);
+			remove_snapshot(work, volume);
 	}
 	return 0;
 }

@@ -10,9 +10,10 @@ char **save_choose_volumes(const struct head *head, char *const *lost);
 /* Returns the volumes on which the backup leaves a mark, and adds to `link->pinned`. */
 char **save_choose_marked(const struct inventory *inventory, const struct offsite_state *state,
 			  char *const *volumes, struct chain_link *link);
-/* Sets `marked`, `rewound` and `epoch` of a part that has its name. */
+/* Sets `marked`, `rewound` and `epoch` of a part that has its name. `asked`: the backup has asked
+ * for a mark on the volume. */
 void save_describe_data(const struct inventory *inventory, const struct offsite_state *state,
-			const struct volume_copy *snapshot, struct part *part);
+			const struct volume_copy *snapshot, bool asked, struct part *part);
 /* Adds the uploads that the newest backup does not name. */
 void save_add_debris(struct backup_list *list, const struct catalogue *catalogue,
 		     char *const *uploaded);

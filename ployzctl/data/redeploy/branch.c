@@ -36,6 +36,7 @@ static const struct config_row rows[] = {
 	OPTION_YES(" before copying volumes"),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,

@@ -18,6 +18,7 @@ struct archive_options {
 static const struct config_row export_rows[] = {
 	{ "snapshot", CONFIG_STRING, offsetof(struct archive_options, snapshot), NULL, "NAME",
 	  "export this snapshot instead of the current data", 0, 0 },
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,
 };

@@ -12,6 +12,7 @@ struct capture_options {
 static const struct config_row snapshot_rows[] = {
 	{ "name", CONFIG_STRING, offsetof(struct capture_options, name), NULL, "NAME",
 	  "name of the snapshot; by default, it is made from the time", 0, 0 },
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,
 };

@@ -49,10 +49,25 @@ static void note_partial(const struct inventory_item *item)
 {
 	_cleanup_free_ char *name = inventory_name(item), *command = inventory_rm_command(item);
 
+	if (item->copy->superseded_bytes) {
+		terminal_line(stderr,
+			      "%s on machine %s is its previous standby; it shortens the next "
+			      "refresh, and is deleted when room is short",
+			      name, item->machine);
+		return;
+	}
 	terminal_line(stderr,
 		      "%s on machine %s only shortens a repeated copy, and stays until %s; to "
 		      "delete it now, run `ployzctl %s`",
 		      name, item->machine, item->copy->expires ?: "tomorrow", command);
+}
+
+static void note_held(const struct inventory_item *item)
+{
+	_cleanup_free_ char *text = ancestry_held_text(item->copy, item->machine);
+	_cleanup_free_ char *step = ancestry_snapshot_step(item->copy, item->machine);
+
+	terminal_line(stderr, "%s; %s", text, step);
 }
 
 /* Returns EXIT_NO if the list may be incomplete, or a record has no data. */
@@ -76,6 +91,8 @@ static int report_problems(const struct inventory *inventory)
 			note_own_writes(item);
 		} else if (item->copy && item->state == ITEM_PARTIAL) {
 			note_partial(item);
+		} else if (item->copy && item->state == ITEM_STANDBY && item->copy->capture->held) {
+			note_held(item);
 		}
 	}
 	return failed ? EXIT_NO : EXIT_DONE;

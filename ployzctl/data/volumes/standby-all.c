@@ -1,5 +1,6 @@
 /* `ployzctl volume standby`: its options, and with --all the standbys of the whole cluster. */
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/workload/pacing.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 static const struct config_row standby_rows[] = {
@@ -10,6 +11,7 @@ static const struct config_row standby_rows[] = {
 	  "bytes per second while the services run, such as 20M; by default, unlimited", 0, 0 },
 	{ "all", CONFIG_BOOL, offsetof(struct standby_options, all), NULL, NULL,
 	  "every volume of the cluster that needs a standby and has room for one", 0, 0 },
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,
 };
@@ -32,12 +34,40 @@ static int take_site(const struct standby_site *site, struct pairs *chosen)
 	return 0;
 }
 
+/* Returns the schedule whose time has started this command, or NULL. */
+static const struct timetable_row *paced_schedule(const struct ployzctl *ctl,
+						  const struct timetable *timetable)
+{
+	const struct timetable_row *row = ctl->schedule && getenv("PLOYZ_SCHEDULE_DUE")
+						  ? map_get(&timetable->rows, ctl->schedule)
+						  : NULL;
+
+	return timetable_schedule(row) ? row : NULL;
+}
+
+/* A run fails until a refused standby is tried again, so that its problem does not come and go. */
+static int skip_site(const struct timetable_row *row, const struct head *head,
+		     const struct standby_site *site, const struct head_volume *cause)
+{
+	_cleanup_(failure_clear) struct failure refusal = FAILURE_INIT;
+	_cleanup_free_ char *pace = pacing_text(row, head, cause);
+
+	if (cause->standby_pause->refused && pacing_refusal(head, cause, &refusal))
+		return session_refuse(FAILURE_FAILED, refusal.hint,
+				      "cannot make a standby of volume %s/%s: %s", site->ns,
+				      site->volume, refusal.message);
+	terminal_line(stderr, "volume %s/%s is not due: it is refreshed %s", site->ns, site->volume,
+		      pace);
+	return 0;
+}
+
 static int refresh(struct ployzctl *ctl, const struct timetable *timetable, const char *ns,
 		   struct capture_request capture, struct waiting *waiting)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(standby_sites_clear) struct standby_sites sites = { NULL, 0 };
 	_cleanup_(pairs_free) struct pairs chosen = { NULL, 0 };
+	const struct timetable_row *paced = paced_schedule(ctl, timetable);
 	int first = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &inventory), code = 0;
 	const struct snapshot_head *at = first ? NULL : snapshot_head(inventory.snapshot, ns);
 
@@ -49,7 +79,14 @@ static int refresh(struct ployzctl *ctl, const struct timetable *timetable, cons
 		return await_report(ctl, NULL);
 	first = standbys_survey(ctl, timetable, &inventory, at->head, &sites);
 	for (size_t i = 0; i < sites.count; i++) {
-		code = take_site(&sites.items[i], &chosen);
+		const struct standby_site *site = &sites.items[i];
+		const struct head_volume *waiting_volume =
+			paced && site->machine
+				? standbys_waiting(paced, &inventory, &sites, site, time_now_usec())
+				: NULL;
+
+		code = waiting_volume ? skip_site(paced, at->head, site, waiting_volume)
+				      : take_site(site, &chosen);
 		first = first ?: code;
 	}
 	code = capture_take_each(ctl, &inventory, ns, &chosen, capture, waiting);
