@@ -1,7 +1,7 @@
-/* Fills COUNT files of MB megabytes with random bytes, and then writes 100 scattered pages a second
- * to them.
+/* Fills COUNT files of MB (1024) megabytes with random bytes, and then writes 100 scattered pages a
+ * second to them.
  *
- *   page-writer DIR COUNT MB
+ *   page-writer DIR COUNT [MB]
  *
  * Each time of 20 ms or more between two writes is appended to DIR/gaps, in ms. That file appears
  * when the others are full. */
@@ -54,11 +54,12 @@ static int fill(int64_t number, int64_t pages)
 int main(int argc, char **argv)
 {
 	int files[FILES_MAX] = { 0 }, gaps = -1;
-	int64_t count = 0, mb = 0;
+	int64_t count = 0, mb = MB_MAX;
 
-	if (argc != 4 || chdir(argv[1]) < 0 || int_parse(argv[2], 1, FILES_MAX, &count) < 0 ||
-	    int_parse(argv[3], 1, MB_MAX, &mb) < 0) {
-		fputs("usage: page-writer DIR COUNT MB\n", stderr);
+	if (argc < 3 || argc > 4 || chdir(argv[1]) < 0 ||
+	    int_parse(argv[2], 1, FILES_MAX, &count) < 0 ||
+	    (argv[3] && int_parse(argv[3], 1, MB_MAX, &mb) < 0)) {
+		fputs("usage: page-writer DIR COUNT [MB]\n", stderr);
 		return 2;
 	}
 	for (int64_t i = 0; i < count; i++)
