@@ -14,6 +14,7 @@ static void put_move(struct strbuf *result, const struct move *move)
 		put(result, "mark=");
 		strbuf_puts(result, move->mark);
 	}
+	put(result, move->offsite ? "offsite" : NULL);
 	if (move->source_epoch)
 		put_number(result, "source=", move->source_epoch);
 	if (move->age) {
@@ -81,6 +82,7 @@ static void take(const struct words *options, const char *const *input, struct s
 		capture.kind = CAPTURE_STANDBY;
 	if (word(options, "export"))
 		capture.kind = CAPTURE_EXPORT;
+	move.survey.standby = word(options, "standby");
 	for (size_t i = 0; i < ARRAY_SIZE(machines); i++) {
 		machines[i].listed = streq(machines[i].machine, word(options, "on"));
 		machines[i].list.answer = &listed;
@@ -118,6 +120,12 @@ static const struct row rows[] = {
 	{ "a backup leaves its mark", { "export marked=data", "" }, "mark=/offsite" },
 	{ "only on the volumes that it names", { "export marked=logs", "" }, "" },
 	{ "and not with an older agentd", { "export marked=data older-agentd", "" }, "" },
+	{ "a backup that refreshes the standby leaves both marks",
+	  { "export standby marked=data", "" },
+	  "mark=m2 offsite" },
+	{ "and replaces no standby that is newer than the volume",
+	  { "export standby on=m2", MARKED(19), STANDBY("m2", 20) },
+	  OLDER("m2") },
 	{ "a snapshot leaves none", { "marked=data on=m2", MARKED(19), STANDBY("m2", 20) }, "" },
 	{ "a branch begins without marks", { "branch", MARKED(20), MARKED(20) }, "" },
 

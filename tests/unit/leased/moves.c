@@ -94,7 +94,9 @@ static const struct script_row rows[] = {
 	{ "passes continue while they become shorter", MIGRATION,
 	  "enter copy\n" SLOW_PASS(4) SLOW_PASS(2) "= copy\n" SLOW_PASS(2) "= seal" },
 	{ "there are at most five", MIGRATION,
-	  "enter copy\n" SLOW_PASS(9) SLOW_PASS(8) SLOW_PASS(7) SLOW_PASS(6) "= copy\n" SLOW_PASS(5) "= seal" },
+	  "enter copy\n" SLOW_PASS(16) SLOW_PASS(11) SLOW_PASS(8) SLOW_PASS(5) "= copy\n" SLOW_PASS(3) "= seal" },
+	{ "a pass that is only a quarter shorter is the last", MIGRATION,
+	  "enter copy\n" SLOW_PASS(8) "= copy\n" SLOW_PASS(6) "= seal\nnotes the last pass took 6" },
 	{ "a pass that ends early is repeated before anything stops", MIGRATION,
 	  "enter copy\n" EARLY_PASS "= copy\nnotes repeating it\n" PASS "= seal" },
 	{ "also if the target has seen only a broken stream", MIGRATION,
@@ -104,8 +106,8 @@ static const struct script_row rows[] = {
 	  "enter copy\n" GET_TICKET SEND(DONE) "> m2 agentd.volume.receive\n< m2 volume.receive " EARLY "\n"
 	  "= copy\n" PASS "= seal" },
 	{ "it is not one of the five, and its duration is not compared", MIGRATION,
-	  "enter copy\n" SLOW_PASS(9) EARLY_PASS SLOW_PASS(8) SLOW_PASS(7) SLOW_PASS(6) EARLY_PASS
-	  "= copy\n" SLOW_PASS(5) "= seal" },
+	  "enter copy\n" SLOW_PASS(9) EARLY_PASS SLOW_PASS(11) SLOW_PASS(8) SLOW_PASS(5) EARLY_PASS
+	  "= copy\n" SLOW_PASS(3) "= seal" },
 	{ "there are at most three repetitions", MIGRATION,
 	  "enter copy\n" EARLY_PASS EARLY_PASS EARLY_PASS "= copy\n" EARLY_PASS
 	  "notes the pause may be longer\n= seal" },

@@ -111,7 +111,7 @@ static void try_backup(const struct backup *row)
 	struct move_site machines[MACHINES];
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
-	_cleanup_(pairs_free) struct pairs sites = { NULL, 0 };
+	_cleanup_(move_sites_clear) struct move_sites chosen = { .standbys = NULL };
 
 	for (size_t i = 0; i < ARRAY_SIZE(copies); i++) {
 		copies[i].driver = (int)row->driver;
@@ -133,10 +133,12 @@ static void try_backup(const struct backup *row)
 	listed[0].pool_bytes = listed[0].free_bytes;
 	members[2].life_cycle = row->draining ? MACHINE_DRAINING : MACHINE_ACTIVE;
 	if (move_choose_sites(&head, (char *[]){ copies[0].volume, copies[1].volume, NULL },
-			      machines, MACHINES, &sites, &failure) < 0)
+			      &(struct move_cluster){ machines, MACHINES, NULL }, &chosen,
+			      &failure) < 0)
 		strbuf_puts(&text, failure.message);
-	for (size_t i = 0; i < sites.count; i++)
-		strbuf_printf(&text, "%s=%s ", sites.items[i].key, sites.items[i].value);
+	for (size_t i = 0; i < chosen.sites.count; i++)
+		strbuf_printf(&text, "%s=%s ", chosen.sites.items[i].key,
+			      chosen.sites.items[i].value);
 	is(text.text ?: "", row->expected, row->name);
 }
 

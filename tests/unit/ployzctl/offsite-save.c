@@ -56,7 +56,8 @@ static void decide_marks(const struct words *options, const char *const *input,
 				   .mark = strv_contains(marked, "data") ? REWIND_OFFSITE : NULL };
 	struct part part = { .name = "data" };
 
-	save_describe_data(inventory, &state, &(struct volume_copy){ .capture = &capture }, &part);
+	save_describe_data(inventory, &state, &(struct volume_copy){ .capture = &capture },
+			   strv_contains(marked, "data"), &part);
 	put_list(result, "pinned=", link.pinned);
 	put(result, part.marked ? "marked" : NULL);
 	put(result, part.rewound ? "rewound" : NULL);
