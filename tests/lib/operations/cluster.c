@@ -164,11 +164,11 @@ static void close_record(struct rollout *r, _unused_ const char *deploy,
 	acts(r);
 }
 
-/* --- the lease; it is never renewed, because a renewal sends requests in any phase */
+/* --- the lease; it is renewed only after a slow pass, because that sends requests in any phase */
 
 static void lease_take(struct rollout *r)
 {
-	rollout_lease(r, HELD_HELD, ++acts(r)->cluster->epoch, UINT64_MAX, NULL);
+	rollout_lease(r, HELD_HELD, ++acts(r)->cluster->epoch, INT64_MAX, NULL);
 }
 
 static void lease_raise(struct rollout *r, int64_t floor)
@@ -298,6 +298,11 @@ struct cluster_result cluster_run(struct cluster *cluster, const struct deploy_r
 		rollout_poll(r, now);
 		acts(r); /* the phase waits */
 		now += session.n_replies ? 1000 : TICK_USEC;
+		now += cluster->passes.busy_usec;
+		if (cluster->passes.busy_usec)
+			rollout_lease(r, HELD_HELD, cluster->epoch, r->lease.deadline_usec + 1,
+				      NULL);
+		cluster->passes.busy_usec = 0;
 		deliver(&session);
 	}
 	session.result.record = codec_copy(&deploy_schema, r->record);

@@ -7,6 +7,7 @@
 
 #define CLUSTER_MACHINES 3 /* m1, m2 and m3 */
 #define CLUSTER_SELF "m3"  /* runs leased */
+#define CLUSTER_PASSES 6
 
 struct cluster_entry {
 	const char *stream;
@@ -18,6 +19,17 @@ struct cluster_machine {
 	bool lost;
 	struct agent_listed *state; /* its instances, images and snapshots */
 };
+/* How the machines copy a volume. */
+struct cluster_passes {
+	int64_t took_ms[CLUSTER_PASSES]; /* of each pass; the last one that is set repeats */
+	int64_t wait_ms;		 /* the part of it that a final pass does not need */
+	bool older;			 /* agentd lacks `continues`, and reports no `work_ms` */
+	/* The remaining fields are results. */
+	size_t count;
+	uint64_t busy_usec;   /* by which the clock has yet to advance */
+	uint64_t limit_usec;  /* of the last freeze; 0: there was none */
+	uint64_t frozen_usec; /* the passes since that freeze */
+};
 struct cluster {
 	struct cluster_entry *log; /* of all streams; the sequence is the index plus 1 */
 	size_t n_log;
@@ -26,6 +38,7 @@ struct cluster {
 	bool refuses_commit, refuses_snapshot;
 	bool exits;   /* leased exits before the commit */
 	bool retires; /* an instance that may outlast its deploy does so */
+	struct cluster_passes passes;
 };
 struct cluster_result {
 	bool ran[PHASE_COUNT]; /* the phase has sent, read, written or waited */

@@ -1,6 +1,8 @@
 /* Answers for the daemons of a machine in the cluster that grants every request. */
 #include "tests/lib/operations/cluster.h"
 
+#include "lib/model/rules/move-check.h"
+
 #define COPY_BYTES 1000000
 #define FREE_BYTES (1ll << 40)
 
@@ -183,6 +185,7 @@ struct volume_listed *machine_copies(const struct cluster *cluster,
 			};
 	listed->free_bytes = listed->pool_bytes = FREE_BYTES;
 	listed->verifies = listed->promotes = listed->resumes = listed->marks = true;
+	listed->continues = !cluster->passes.older;
 	return listed;
 }
 
@@ -194,6 +197,39 @@ static struct volume_step *step_done(void)
 	step->ticket = codec_new(&ticket_schema);
 	step->digest = xstrdup("digest");
 	step->contents = xstrdup("contents");
+	return step;
+}
+
+static struct volume_step *send_pass(struct cluster_passes *passes)
+{
+	struct volume_step *step = step_done();
+	size_t at = MIN2(passes->count, (size_t)CLUSTER_PASSES - 1);
+
+	while (at && !passes->took_ms[at])
+		at--;
+	passes->count++;
+	passes->busy_usec += (uint64_t)passes->took_ms[at] * 1000;
+	passes->frozen_usec += (uint64_t)passes->took_ms[at] * 1000;
+	step->work_ms = passes->older ? 0 : passes->took_ms[at] - passes->wait_ms;
+	return step;
+}
+
+static struct volume_step *freeze(struct cluster_passes *passes, const struct volume_order *order)
+{
+	passes->limit_usec = order->max_pause ?: FREEZE_USEC;
+	passes->frozen_usec = 0;
+	return step_done();
+}
+
+/* Fails if the freeze has lapsed. */
+static struct volume_step *confirm(const struct cluster_passes *passes)
+{
+	struct volume_step *step = step_done();
+
+	if (passes->limit_usec && passes->frozen_usec >= passes->limit_usec) {
+		step->state = VOLUME_STEP_FAILED;
+		step->reason = xstrdup("the freeze has lapsed");
+	}
 	return step;
 }
 
@@ -218,6 +254,8 @@ static struct volume_step *keep(const struct cluster *cluster, struct cluster_ma
 		.bytes = COPY_BYTES,
 	};
 	copy->capture->epoch = order->command.epoch;
+	/* The volumes keep no marks, so a standby with one would seem newer than its volume. */
+	free(steal(copy->capture->mark));
 	return step;
 }
 
@@ -277,6 +315,12 @@ void *machine_answer(struct cluster *cluster, struct cluster_machine *machine,
 		return remove_instance(cluster, machine, request);
 	case SUBJECT_COPY_LIST:
 		return machine_copies(cluster, machine, ((const struct volume_list *)request)->ns);
+	case SUBJECT_COPY_SEND:
+		return send_pass(&cluster->passes);
+	case SUBJECT_COPY_FREEZE:
+		return freeze(&cluster->passes, request);
+	case SUBJECT_COPY_CONFIRM:
+		return confirm(&cluster->passes);
 	case SUBJECT_COPY_KEEP:
 		return keep(cluster, machine, request);
 	case SUBJECT_PEERS:

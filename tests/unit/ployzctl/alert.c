@@ -34,15 +34,17 @@ static void decide(struct alert_order *order, const struct problem_list *problem
 	alert_decide(order, &(struct alert_findings){ problems, is_blind, &blind, blind, NOW });
 }
 
-/* Each letter is a problem, whose text differs in each check. `?` makes the check blind. */
+/* Each letter is a problem, whose text differs in each check. `p` is a long pause. `?` makes the
+ * check blind. */
 static void check(struct alert_order *order, int second, const char *letters)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 
 	for (const char *c = letters; *c; c++)
 		if (*c >= 'a')
-			problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF(((char[]){ *c, 0 })),
-				    NEXT_NONE, "%c at %d", *c, second);
+			problem_add(&list, *c == 'p' ? PROBLEM_PAUSE_LONG : PROBLEM_DISK_FULL,
+				    OBJECT_OF(((char[]){ *c, 0 })), NEXT_NONE, "%c at %d", *c,
+				    second);
 	decide(order, &list, second, strchr(letters, '?'));
 }
 
@@ -78,6 +80,7 @@ static const struct {
 	{ "a problem that comes and goes", "0:a 20:a 30: 40:a 60:a 70: 80:a 619:a 620:a",
 	  "20+a 30-a 620+a " },
 	{ "a reminder each day", "0:a 20:a 86419:a 86420:a 86435:a", "20+a 86420=a " },
+	{ "but none of a long pause", "0:ap 20:ap 86420:ap 172820:ap", "20+a+p 86420=a 172820=a " },
 	{ "a blind check ends nothing", "0:a 20:a 35:? 86500:? 86515:", "20+a 86515-a " },
 	{ "and announces only what it finds", "0:a 10:?b 20:?b 30:?b 35:a", "30+b 35+a-b " },
 	{ "a failed message is sent again", "0:a 20:a! 35:a! 50:a 65:a", "50+a " },

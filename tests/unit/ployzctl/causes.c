@@ -2,7 +2,7 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/diagnosis/traffic.h"
 
-#include "tests/tap.h"
+#include "tests/lib/timetable.h"
 
 #define NOW "2026-01-01T00:10:00.000Z"
 
@@ -35,7 +35,7 @@ static void *decode(const struct codec_schema *schema, const char *text)
 #define FILLING "{'kind':'disk-full','object':'a','what':'a','device':'1','advisory':true}"
 
 /* m1 is the gateway. On m2, `web` has the route a.test, and `db` has a port and a volume. */
-static const struct row {
+static const struct site {
 	const char *name;
 	const char *expected; /* the kinds; `*` marks the cause of a group, and `|` its end */
 	const char *reported; /* the problems of agentd on m2 */
@@ -95,7 +95,7 @@ static const struct row {
 	  "{'kind':'store-damaged','what':'a'}", .web_down = true },
 };
 
-static struct head *head_of(const struct row *row)
+static struct head *head_of(const struct site *row)
 {
 	_cleanup_free_ char *text = xasprintf(
 		"{'namespace':'shop','revision':1,%s'volumes':[{'name':'data','machine':'m2'}],"
@@ -110,7 +110,7 @@ static struct head *head_of(const struct row *row)
 	return decode(&head_schema, text);
 }
 
-static struct route_list *routes_of(const struct row *row)
+static struct route_list *routes_of(const struct site *row)
 {
 	struct route_list *list = codec_new(&route_list_schema);
 	struct route_view *view = array_add(list->routes, list->n_routes);
@@ -126,7 +126,7 @@ static struct route_list *routes_of(const struct row *row)
 	return list;
 }
 
-static json_t *answer_of(const struct row *row)
+static json_t *answer_of(const struct site *row)
 {
 	_cleanup_free_ char *text = xasprintf("{'problems':[%s]}", row->reported ?: "");
 	_cleanup_free_ char *json = with_double_quotes(text);
@@ -134,7 +134,7 @@ static json_t *answer_of(const struct row *row)
 	return row->dead ? NULL : json_loads(json, 0, NULL);
 }
 
-static void check(const struct row *row, struct status *status)
+static void check(const struct site *row, struct status *status)
 {
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
@@ -162,7 +162,7 @@ static void check(const struct row *row, struct status *status)
 		   "%s: alert", row->name);
 }
 
-static void test_row(const struct row *row)
+static void test_row(const struct site *row)
 {
 	char m1[] = "m1", m2[] = "m2", long_ago[] = "2026-01-01T00:00:00.000Z";
 	_cleanup_(head_freep) struct head *head = head_of(row);
@@ -176,7 +176,7 @@ static void test_row(const struct row *row)
 				  "image':'db','mounts':[{'volume':'data','target':'/data'}]}}}");
 	struct release release = { .manifest = manifest };
 	_cleanup_json_ json_t *agentd = answer_of(row);
-	_cleanup_json_ json_t *dnsd = answer_of(&(struct row){ .dead = row->dead });
+	_cleanup_json_ json_t *dnsd = answer_of(&(struct site){ .dead = row->dead });
 	struct instance both[] = {
 		{ .id = (char *)"w",
 		  .state = row->web_down ? INSTANCE_UNREADY : INSTANCE_READY,
@@ -225,8 +225,69 @@ static void test_row(const struct row *row)
 	map_clear(&status.workload.releases, NULL);
 }
 
+/* --- a refused pause */
+
+#define REFUSED "{'took':'40s','refused':true}"
+#define ALL "all runs=volume,standby,--all"
+#define OWN "own runs=volume,standby,shop/data in=shop"
+#define BACKUP OFFSITE_SCHEDULE " runs=offsite,backup"
+
+/* Volume shop/data has the problem pause-refused, and these further members. */
+static const struct refusal {
+	const char *name, *members, *schedules, *kind, *object;
+	bool follows;
+} refusals[] = {
+	{ "the volume's stale standby", "'standby_pause':" REFUSED, "", "standby-stale",
+	  "shop/data", true },
+	{ "not that of another volume", "'standby_pause':" REFUSED, "", "standby-stale",
+	  "shop/logs", false },
+	{ "or namespace", "'standby_pause':" REFUSED, "", "standby-stale", "blog/data", false },
+	{ "the schedule of all standbys", "'standby_pause':" REFUSED, ALL, "schedule-failed", "all",
+	  true },
+	{ "the volume's own schedule", "'standby_pause':" REFUSED, OWN, "schedule-failed", "own",
+	  true },
+	{ "not that of another volume", "'standby_pause':" REFUSED,
+	  "other runs=volume,standby,shop/logs in=shop", "schedule-failed", "other", false },
+	{ "nor an unknown one", "'standby_pause':" REFUSED, "", "schedule-failed", "all", false },
+	{ "nor that of the backups", "'standby_pause':" REFUSED, BACKUP, "schedule-failed",
+	  OFFSITE_SCHEDULE, false },
+	{ "unless a backup was refused", "'backup_pause':" REFUSED, BACKUP, "schedule-failed",
+	  OFFSITE_SCHEDULE, true },
+	{ "which fails no refresh", "'standby_pause':{'took':'1s'},'backup_pause':" REFUSED, ALL,
+	  "schedule-failed", "all", false },
+};
+
+static void test_refusal(const struct refusal *row)
+{
+	_cleanup_free_ char *text = xasprintf(
+		"{'namespace':'shop','volumes':[{'name':'data','machine':'m1',%s}]}", row->members);
+	_cleanup_free_ char *found =
+		xasprintf("{'problems':[{'kind':'%s','object':'%s','what':'effect'},"
+			  "{'kind':'pause-refused','object':'shop/data','what':'cause'}]}",
+			  row->kind, row->object);
+	_cleanup_(head_freep) struct head *head = decode(&head_schema, text);
+	_cleanup_(problem_list_freep) struct problem_list *list =
+		decode(&problem_list_schema, found);
+	struct snapshot_head heads[] = { { .head = &(struct head){ .ns = "blog" } },
+					 { .head = head } };
+	const struct snapshot snapshot = { .heads = heads, .n_heads = ARRAY_SIZE(heads) };
+	struct status status = { .ctl = &(struct ployzctl){ .machine = "m1", .local = "m1" },
+				 .snapshot = &snapshot,
+				 .timetable = timetable_parse(row->schedules) };
+	const struct problem *effect = NULL, *cause = NULL;
+
+	causes_find(&status, list);
+	effect = &list->problems[!streq(list->problems[0].what, "effect")];
+	cause = &list->problems[effect == list->problems];
+	ok(problem_follows(effect, cause) == row->follows, "a refused pause explains: %s",
+	   row->name);
+	timetable_clear(&status.timetable);
+}
+
 int main(void)
 {
+	for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)
+		test_refusal(&refusals[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		test_row(&rows[i]);
 	return tap_done();

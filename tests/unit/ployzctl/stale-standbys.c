@@ -1,5 +1,6 @@
 /* Tests which standbys are reported because their schedule does not refresh them. */
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/workload/coverage.h"
 #include "tests/tap.h"
 
 #define NOW_S 36000
@@ -15,7 +16,9 @@
 static const struct row {
 	const char *name, *schedules[2];
 	int64_t taken_s[2]; /* 0: the volume has no standby */
-	enum { PLAIN, SILENT, DOWN } state;
+	/* LONG_PAUSE: volume data needs three intervals; DELAYED: and the schedule is `protect`'s.
+	 */
+	enum { PLAIN, SILENT, DOWN, LONG_PAUSE, DELAYED } state;
 	const char *objects, *reason;
 } rows[] = {
 	{ "a late run still has time", { ALL }, { FRESH_S, FRESH_S }, PLAIN, "", NULL },
@@ -32,6 +35,25 @@ static const struct row {
 	{ "beside a schedule that runs", { ALL PAUSED, ALL }, { NOW_S, NOW_S }, PLAIN, "", NULL },
 	{ "without services", { ALL PAUSED }, { OLD_S, OLD_S }, DOWN, "", NULL },
 	{ "a silent machine", { ALL }, { 0, 0 }, SILENT, "", NULL },
+	{ "a delayed refresh has as much time after its longer interval",
+	  { ALL },
+	  { FRESH_S - 1200, FRESH_S },
+	  DELAYED,
+	  "",
+	  NULL },
+	{ "and no more", { ALL }, { OLD_S - 1200, FRESH_S }, DELAYED, "shop/data", LATE },
+	{ "a missing standby has no delay",
+	  { ALL },
+	  { 0, FRESH_S },
+	  DELAYED,
+	  "shop/data",
+	  "is missing" },
+	{ "nor has an operator's schedule",
+	  { ALL },
+	  { OLD_S, FRESH_S },
+	  LONG_PAUSE,
+	  "shop/data",
+	  LATE },
 	{ "a part of the group",
 	  { STANDBY("'shop/data'") },
 	  { NOW_S, NOW_S },
@@ -67,11 +89,11 @@ static void *parse(const struct codec_schema *schema, char *text)
 	return object;
 }
 
-static void add_schedule(struct timetable *timetable, size_t number, const char *text)
+static void add_schedule(struct timetable *timetable, const char *name, const char *text)
 {
 	struct timetable_row *row = xcalloc(1, sizeof(*row));
 
-	row->name = xasprintf("s%zu", number);
+	row->name = xstrdup(name);
 	row->stored =
 		parse(&schedule_record_schema,
 		      xasprintf("{'name':'%s','times':{'every':'10m'},'namespaces':['shop'],%s}",
@@ -107,6 +129,7 @@ static void check(const struct row *row)
 				    { .id = (char *)"m2" },
 				    { .id = (char *)"m3" } };
 	struct member *members[] = { &records[0], &records[1], &records[2] };
+	const char *names[] = { row->state == DELAYED ? PROTECT_STANDBY : "s0", "s1" };
 	struct snapshot_head at = { .head = head };
 	const struct snapshot snapshot = {
 		.heads = &at, .n_heads = 1, .members = members, .n_members = ARRAY_SIZE(members)
@@ -116,6 +139,9 @@ static void check(const struct row *row)
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 	_cleanup_(strbuf_clear) struct strbuf objects = STRBUF_INIT;
 
+	if (row->state >= LONG_PAUSE)
+		head->volumes[0].standby_pause =
+			parse(&volume_pause_schema, xstrdup("{'took':'7s'}"));
 	map_put(&status.workload.releases, "shop", parse(&release_schema, xstrdup(release)));
 	for (size_t i = 0; i < 2; i++) {
 		*array_add(status.workload.responses,
@@ -124,7 +150,7 @@ static void check(const struct row *row)
 			.contact = i && row->state == SILENT ? CONTACT_SILENT : CONTACT_FACTS,
 		};
 		if (row->schedules[i])
-			add_schedule(&status.timetable, i, row->schedules[i]);
+			add_schedule(&status.timetable, names[i], row->schedules[i]);
 		if (row->taken_s[i])
 			add_standby(&status.workload, head->volumes[i].name, row->taken_s[i]);
 	}
