@@ -162,7 +162,7 @@ static bool try_answer(struct catalog *catalog)
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;
-	listed->superseded_bytes = standbys_superseded_bytes(catalog->agentd);
+	listed->superseded_bytes = copies_superseded_bytes(catalog->agentd->copies);
 	if (check)
 		take_check(listed, check, catalog->agentd->config->btrfs_pool);
 	for (size_t i = 0; complete && i < catalog->paths.count; i++)

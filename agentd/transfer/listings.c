@@ -109,17 +109,7 @@ uint64_t listings_take(struct transfer *transfer, const char *deploy, const char
 	return ended_usec;
 }
 
-static bool has_made_standby(const struct transfer *transfer)
-{
-	if (!transfer->listing || transfer->native || transfer->task != TASK_CONFIRM ||
-	    transfer->step.state != VOLUME_STEP_DONE)
-		return false;
-	if (transfer->send)
-		return transfer->send->ticket.keeps;
-	return transfer_keeps_listing(transfer) && transfer_has_set(transfer, COPY_KEPT);
-}
-
-void listings_keep(struct transfer *transfer)
+void listings_keep(struct transfer *transfer, const char *standby)
 {
 	struct agentd *agentd = transfer->agentd;
 	_cleanup_free_ char *key =
@@ -127,10 +117,9 @@ void listings_keep(struct transfer *transfer)
 	_cleanup_free_ char *pair = NULL;
 	struct kept_listing *kept = NULL;
 
-	if (!has_made_standby(transfer) || map_get(&agentd->transfers.listings, key))
+	if (map_get(&agentd->transfers.listings, key))
 		return;
-	pair = xasprintf("%s %s %s", transfer->ns, transfer->order->volume,
-			 transfer_standby(transfer));
+	pair = xasprintf("%s %s %s", transfer->ns, transfer->order->volume, standby);
 	kept = xmalloc(sizeof(*kept));
 	*kept = (struct kept_listing){ steal(transfer->listing), xstrdup(pair),
 				       transfer->listing_usec, time_now_usec() };

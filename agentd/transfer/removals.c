@@ -90,7 +90,7 @@ static void drop_state(struct removal *removal)
 		      : NULL;
 
 	/* A superseded standby goes with the standby of its volume. */
-	if (r == 0 && standbys_superseded_bytes(removal->agentd))
+	if (r == 0 && copies_superseded_bytes(removal->agentd->copies))
 		timer_arm(removal->agentd->transfers.expiry, 0);
 	finish(removal, failure_write_hint(r), reason);
 }

@@ -207,17 +207,6 @@ bool standbys_is_over(const struct agentd *agentd, const struct volume_copy *cop
 	       !is_read(agentd, copy);
 }
 
-int64_t standbys_superseded_bytes(const struct agentd *agentd)
-{
-	const struct map_item *cursor = NULL;
-	const struct copy_record *record = NULL;
-	int64_t bytes = 0;
-
-	while ((record = copies_next(agentd->copies, &cursor)))
-		bytes += record->copy.superseded_bytes;
-	return bytes;
-}
-
 bool standbys_give_up(struct agentd *agentd)
 {
 	const struct map_item *cursor = NULL;

@@ -210,10 +210,8 @@ bool superseding_has_expired(const struct volume_copy *copy, uint64_t now_usec);
 void standbys_trim(struct agentd *agentd, struct bus_call *call, const struct volume_order *order);
 /* Whether the copy is a superseded or held standby that is no longer needed. */
 bool standbys_is_over(const struct agentd *agentd, const struct volume_copy *copy);
-/* Returns the disk space of the superseded standbys. */
-int64_t standbys_superseded_bytes(const struct agentd *agentd);
-/* Begins to remove those that no transfer takes over. Returns whether one is still being removed.
- */
+/* Begins to remove the superseded standbys that no transfer takes over. Returns whether one is
+ * still being removed. */
 bool standbys_give_up(struct agentd *agentd);
 
 /* --- listings.c: the state of the helper from which a later refresh continues */
@@ -222,8 +220,8 @@ void listings_begin(struct transfer *transfer);
 /* Replaces it with the one that `deploy` (may be NULL) has left for the engine volume `name`, and
  * sets `continues`, if there is one. Returns when that was left, by the wall clock, or else 0. */
 uint64_t listings_take(struct transfer *transfer, const char *deploy, const char *name);
-/* Takes `listing` from a transfer that has ended, if it has made a standby. */
-void listings_keep(struct transfer *transfer);
+/* Takes `listing` from a transfer that has ended, and has made a standby on that machine. */
+void listings_keep(struct transfer *transfer, const char *standby);
 void listings_forget(struct agentd *agentd, const char *listing);
 void listings_clear(struct transfers *transfers);
 

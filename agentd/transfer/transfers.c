@@ -41,6 +41,16 @@ static void transfer_free(void *p)
 	free(transfer);
 }
 
+static bool has_made_standby(const struct transfer *transfer)
+{
+	if (!transfer->listing || transfer->native || transfer->task != TASK_CONFIRM ||
+	    transfer->step.state != VOLUME_STEP_DONE)
+		return false;
+	if (transfer->send)
+		return transfer->send->ticket.keeps;
+	return transfer_keeps_listing(transfer) && transfer_has_set(transfer, COPY_KEPT);
+}
+
 void transfer_end(struct transfer *transfer)
 {
 	struct volume_job forget = { .kind = JOB_FORGET, .listing = transfer->listing };
@@ -52,7 +62,8 @@ void transfer_end(struct transfer *transfer)
 	if (!transfer->complete ||
 	    (transfer->send && !marks_has(transfer->agentd, MARK_GUARDED, transfer->name)))
 		forget.standby = NULL;
-	listings_keep(transfer);
+	if (has_made_standby(transfer))
+		listings_keep(transfer, transfer_standby(transfer));
 	listing = steal(transfer->listing);
 	transfer_stop_work(transfer);
 	freeze_free(steal(transfer->freeze));

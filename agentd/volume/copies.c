@@ -346,6 +346,17 @@ int copies_supersede(struct copies *copies, const struct copy_record *standby, i
 	return save(copies, record);
 }
 
+int64_t copies_superseded_bytes(const struct copies *copies)
+{
+	const struct map_item *cursor = NULL;
+	const struct copy_record *record = NULL;
+	int64_t bytes = 0;
+
+	while ((record = copies_next(copies, &cursor)))
+		bytes += record->copy.superseded_bytes;
+	return bytes;
+}
+
 int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,
 		uint64_t until_usec)
 {

@@ -110,6 +110,8 @@ int copies_keep(struct copies *copies, const struct volume_order *order, int64_t
 int copies_supersede(struct copies *copies, const struct copy_record *standby, int64_t bytes);
 int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,
 		uint64_t until_usec);
+/* Returns the disk space of the superseded standbys. */
+int64_t copies_superseded_bytes(const struct copies *copies);
 /* Makes a standby a snapshot with this name, which no refresh replaces. */
 int copies_rename(struct copies *copies, const struct copy_record *standby, const char *name);
 /* Makes a snapshot confirmed, also one that an earlier deploy has promoted. */

@@ -1,6 +1,6 @@
 /* The verbs `alert`: the check for problems, and the messages about them.
  *
- * It may use core/, secrets/, diagnosis/ and lib/. */
+ * It may use core/, secrets/, workload/, diagnosis/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_ALERTS_H
 #define PLOYZ_PLOYZCTL_ALERTS_H
 

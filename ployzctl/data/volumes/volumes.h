@@ -1,6 +1,6 @@
 /* The verbs `volume` and `ns rm`: they show, copy, restore, adopt and delete the data of volumes.
  *
- * It may use core/, secrets/, deploy/, copies/ and lib/. */
+ * It may use core/, secrets/, workload/, deploy/, copies/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_VOLUMES_H
 #define PLOYZ_PLOYZCTL_VOLUMES_H
 

@@ -187,7 +187,7 @@ static void turns(void)
 	refresh(3, 100);
 	copies_are("2:superseded 3:standby", "the superseded standby stays as a partial copy");
 	ok(!last.swap[0] && !last.continues, "the only standby was not taken over");
-	is_int(standbys_superseded_bytes(agentd), 100, "its size is known");
+	is_int(copies_superseded_bytes(agentd->copies), 100, "its size is known");
 	ask(SUBJECT_COPY_LIST, "{}");
 	job_end(next_job("\"check\""), "{'state':'done','total_bytes':77}");
 	has_part(answer.text, "\"free_bytes\":177", "and counts as free space");
