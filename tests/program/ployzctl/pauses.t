@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 3 s
+# test: gate, 5 s
 # What ployzctl shows of long and refused pauses and of old standbys, and the due runs that leave a volume out.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh

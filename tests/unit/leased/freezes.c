@@ -1,4 +1,7 @@
 /* Tests the limit, the estimate and the record of a freeze of two volumes. */
+#define BLOCKS_GUARDED
+#include "tests/lib/blocks.h"
+
 #include "leased/rollout/rollout.h"
 #include "tests/lib/parsed.h"
 #include "tests/lib/words.h"
@@ -155,6 +158,11 @@ static const struct row rows[] = {
 
 int main(void)
 {
+	long blocks = 0;
+
+	blocks_begin();
+	blocks = blocks_live;
 	ROWS_CHECK(rows, ask);
+	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();
 }

@@ -202,8 +202,24 @@ static const struct row freezes[] = {
 	  LAPSED "passes=2 limit=30 backup=31 refused" },
 };
 
+/* The simulated requests add a few milliseconds. */
+static void test_evidence(void)
+{
+	_cleanup_(cluster_clear) struct cluster cluster;
+	_cleanup_(volume_move_freep) struct volume_move *move = NULL;
+	uint64_t sequence = 0;
+
+	cluster_init(&cluster);
+	deploy_free(run_step(&cluster, "deploy"));
+	deploy_free(run_step(&cluster, "migrate ms=50000,50000,1"));
+	sequence = cluster_last(&cluster, "ployz.v1.intent.volume.shop.data");
+	move = parsed(&volume_move_schema, "%s", cluster.log[sequence - 1].text);
+	is_int(move->copy_ms / 50, 2000, "the record of a move has the time of all its rounds");
+}
+
 int main(void)
 {
+	test_evidence();
 	ROWS_CHECK(rounds, run);
 	ROWS_CHECK(freezes, run);
 	return tap_done();

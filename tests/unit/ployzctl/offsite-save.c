@@ -29,6 +29,9 @@ static const struct row marks_rows[] = {
 	{ "not before the chain has begun", { "unchained", "data live" }, "epoch=50" },
 	{ "nor a volume that is being moved", { "", "data sealed" }, "epoch=50" },
 	{ "or has no record", { "", "" }, "epoch=50" },
+	{ "the mark of a standby is not that of a backup",
+	  { "unchained of-standby", "data live" },
+	  "epoch=50" },
 	{ "a rewound volume keeps its newer backup",
 	  { "backup=20", "data live" },
 	  "pinned=b1 rewound epoch=50" },
@@ -56,6 +59,9 @@ static void decide_marks(const struct words *options, const char *const *input,
 				   .mark = strv_contains(marked, "data") ? REWIND_OFFSITE : NULL };
 	struct part part = { .name = "data" };
 
+	/* A standby has the mark of its machine, whatever the backup has asked for. */
+	if (word(options, "of-standby"))
+		capture.mark = "b";
 	save_describe_data(inventory, &state, &(struct volume_copy){ .capture = &capture },
 			   strv_contains(marked, "data"), &part);
 	put_list(result, "pinned=", link.pinned);
