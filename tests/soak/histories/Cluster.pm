@@ -11,7 +11,8 @@ use Model;
 
 our @EXPORT = qw(members machines_up state_of since gateway_of break_machine repair_machine boot_cut_off await_loss
 	await_answers use_stores break_pair break_direction was_cut_off signal_daemon copies records_in writers import_image restore_image
-	machine_name destroy_machine await_silence replace_machine add_ballast fill_disk free_disks use_repository containers
+	machine_name destroy_machine await_silence replace_machine add_ballast change_ballast ballast_in fill_disk free_disks
+	use_repository containers
 	has_all_machines save_disk journals);
 
 my @MACHINES = map { "m$_" } 1 .. split ' ', $ENV{GATEWAYS} // '';
@@ -258,6 +259,21 @@ my %FREE_BYTES = (full => 12 * $MIB, tight => 64 * $MIB + 1.5 * $BALLAST_BYTES);
 # Gives the volume in this directory the size for which the levels of `fill_disk` are meant.
 sub add_ballast {
 	write_file "$_[0]/ballast", 'x' x $BALLAST_BYTES;
+}
+
+# Changes a few bytes of the ballast, and not its size.
+sub change_ballast {
+	my ($container) = containers($_[0]);
+	my $file = "$container->{mounts}{'/data'}/ballast";
+	open my $out, '+<', $file or die "cannot open $file: $!\n";
+	seek $out, 4096 * pick(0 .. $BALLAST_BYTES / 4096 - 1), 0;
+	print $out now;
+	close $out or die "cannot write $file: $!\n";
+}
+
+sub ballast_in {
+	my ($machine, $name) = split m{/}, $_[0];
+	return read_file "$ENV{LAB}/$machine/engine/volumes/$name/_data/ballast";
 }
 
 # The level `tight` leaves space for one copy of a volume, and `full` for none.

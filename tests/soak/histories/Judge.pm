@@ -11,7 +11,7 @@ use List::Util qw(any);
 use Model;
 use Namespace;
 
-our @EXPORT = qw(judge judge_past);
+our @EXPORT = qw(judge judge_past judge_ballast);
 
 # testsvc returns no more of a file.
 my $BODY_MAX = 65536;
@@ -54,6 +54,16 @@ sub judge_disks {
 	my %exists = map { $_ => 1 } map { records_in $_ } copies $space->{name};
 	my @gone = map { $_->{name} } sort { $a->{sent} <=> $b->{sent} } grep { !$exists{ $_->{name} } } @wanted;
 	violation 'data-destroyed', "no disk has " . some(@gone) . " of $space->{name}, whose deletion nobody has confirmed" if @gone;
+}
+
+# The standby that the machine has just got has the ballast of the volume.
+sub judge_ballast {
+	my ($space, $machine) = @_;
+	my ($standby) = grep { $_->{machine} eq $machine } $space->captures('standby');
+	my $ballast = ballast_in $space->{copy};
+	die "$space->{copy} has no ballast\n" if !length $ballast;
+	violation 'wrong-copy', "the ballast of $_ differs from that of $space->{copy}"
+		for grep { ballast_in($_) ne $ballast } @{ $standby->{copies} };
 }
 
 # The checks that need no running service.

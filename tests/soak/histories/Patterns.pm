@@ -352,6 +352,26 @@ sub small_disk_failover {
 	old_machine_returns $space, $old;
 }
 
+# From the third refresh on, each one writes into the standby that the last one has superseded. One of them is disturbed.
+sub refresh {
+	my $space = with_ballast;
+	my $keeper = elsewhere $space;
+	my $refresh = sub {
+		change_ballast $space->{name};
+		standby $space, $keeper;
+		judge_ballast $space, $keeper;
+	};
+	$refresh->() for 1 .. pick 2, 3;
+	change_ballast $space->{name};
+	disturb $space, 'refresh', qw(volume standby), $space->volume, '--on', $keeper;
+	judge $space;
+	# A second command may have moved the volume.
+	$keeper = elsewhere $space if $keeper eq $space->{machine};
+	$refresh->() for 1 .. 3;
+	must $space, qw(volume restore), $space->volume, qw(standby --yes);
+	judge $space;
+}
+
 sub prediction { return Prediction::run() }
 
 # --- questions
@@ -469,7 +489,8 @@ sub scheduled_heal {
 # Consecutive seeds take the patterns in this order.
 my @DECK = qw(failover_return handover question failover_after_move move lost_machine restore failover_fault reboot
 	branch failover_return stale_standby redeploy capture failover_stall rollback question drain failover_removal backup
-	image_volume broken_pair scheduled_heal one_direction offsite prediction small_disk_failover small_disk_restore prediction);
+	image_volume broken_pair scheduled_heal one_direction offsite prediction small_disk_failover small_disk_restore prediction
+	refresh);
 
 # Half of the seeds have three stores. A change takes a while, so the number lasts for five seeds. A prediction
 # chooses its own.

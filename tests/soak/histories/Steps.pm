@@ -19,6 +19,7 @@ my %STEPS = (
 	deploy => [qw(open list plan lock prepare start stop candidate query commit confirm clean)],
 	move => [qw(open plan lock copy seal transfer digest start evidence query commit confirm clean)],
 	capture => [qw(open lock copy freeze capture thaw verify keep)],
+	refresh => [qw(lock copy freeze capture thaw verify guard keep trim supply)],
 	branch => [qw(open lock copy freeze capture thaw verify recheck start query commit confirm)],
 	restore => [qw(open plan lock capture verify seal start query commit confirm clean)],
 	failover => [qw(head open list plan lock capture verify start query commit confirm)],
@@ -216,7 +217,7 @@ sub disturb {
 	my %options = (through => pick('m1', machines_up), ref $words[0] ? %{ shift @words } : ());
 	my ($step, $function) = (pick(steps_of $kind), pick((\&machine_fault) x 3, (\&daemon_stalls, \&second_command) x 2,
 		\&daemon_dies, \&client_dies, \&deploy_is_stopped));
-	($step, $function) = ('question', \&second_command) if $kind !~ /deploy|capture/ && chance 0.2;
+	($step, $function) = ('question', \&second_command) if $kind !~ /deploy|capture|refresh/ && chance 0.2;
 	my $op = interrupt $space, $step, \%options, \@words, $function;
 	recover($options{held} // $space, $op->{command});
 	return $op;
