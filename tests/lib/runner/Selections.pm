@@ -89,6 +89,7 @@ my %SELECTIONS = (
 	all => [ sub { suite('gate'), suite('long') } ],
 	soak => [ sub { suite('soak'), jobs('sanitizers'), whole 'cluster/offsite/faults.t' } ],
 
+	ageing => [ 'soak/ageing/ageing.t', Totals::own 'ageing' ],
 	agents => [ 'cluster/agents/*.t', \&Totals::agents ],
 	arm64 => ['soak/arm64/arm64.t'],
 	blog => [ 'cluster/blog/blog.t', Totals::own 'blog' ],
