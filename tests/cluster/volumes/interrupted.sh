@@ -47,14 +47,18 @@ leaves_partial() { # leaves_partial NAMESPACE
 	within 90 has_partial "$1" || wrong "there is no partial copy: $(ctl volume ls 2>&1)"
 }
 
-has_copies_on_m3() { # has_copies_on_m3 NAMESPACE COUNT
-	[ "$(copies "$1" | grep -c ^m3/)" -eq "$2" ]
+copies_on_m3() { # copies_on_m3 NAMESPACE
+	copies "$1" | grep ^m3/ | grep -vxF "${superseded-}"
 }
 
-# has_ballast NAMESPACE: m3 has one copy, with the right bytes.
+has_copies_on_m3() { # has_copies_on_m3 NAMESPACE COUNT
+	[ "$(copies_on_m3 "$1" | wc -l)" -eq "$2" ]
+}
+
+# has_ballast NAMESPACE: m3 has one copy, with the right bytes, besides the standby in $superseded.
 has_ballast() {
 	within 30 has_copies_on_m3 "$1" 1 || wrong "the disks have $(copies "$1" | xargs)"
-	cmp -s "$spaces/shop/ballast" "$(data_dir "$(copies "$1" | grep ^m3/)")/ballast" || wrong 'the copy differs'
+	cmp -s "$spaces/shop/ballast" "$(data_dir "$(copies_on_m3 "$1")")/ballast" || wrong 'the copy differs'
 }
 
 # continues NAMESPACE ARGUMENT…: the command succeeds, and sends little more than the rest.

@@ -47,8 +47,9 @@ cp "$spaces/shop/ballast" "$work/old"
 ballast shop $((SIZE_MB * 1024))
 is_interrupted shop volume standby shop --rate 6M
 cmp -s "$work/old" "$(data_dir "$standby")/ballast" || wrong 'the standby has changed'
-continues shop volume standby shop
+superseded=$standby continues shop volume standby shop
 succeeds volume rm shop/data standby --yes
+within 30 has_copies_on_m3 shop 0 || wrong "the disks have $(copies shop | xargs)"
 case_result 'an interrupted refresh leaves the standby as it is, and continues' "$work/out"
 
 STALL_KB=$(((FIRST_MB + 1) * 1024)) stall_streams m3
