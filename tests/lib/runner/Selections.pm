@@ -57,9 +57,10 @@ sub lab_on {
 	return @jobs;
 }
 
-# The names in CASES belong to one of two tests: a step such as branch-thaw is in captures.t.
+# The names in CASES belong to one of three tests: a step such as branch-thaw is in captures.t.
 sub volume_files {
 	return 'cluster/volumes/*.t program/ployz-volume/trees.t' unless $ENV{CASES};
+	return 'cluster/volumes/refresh-faults.t' if $ENV{CASES} =~ /refresh-/;
 	return $ENV{CASES} =~ /(branch|restore|standby)-/ ? 'cluster/volumes/captures.t' : 'cluster/volumes/faults.t';
 }
 
