@@ -48,6 +48,9 @@ static const struct config_row rows[] = {
 	  VOLUME_SOCKET_DEFAULT, "PATH", "socket of ployz-volume, which copies volumes", 0, 0 },
 	{ "btrfs-pool", CONFIG_STRING, offsetof(struct agentd_config, btrfs_pool), NULL, "DIR",
 	  "directory on a btrfs for the volumes with that driver", 0, 0 },
+	{ "image-budget", CONFIG_STRING, offsetof(struct agentd_config, image_budget), "10%",
+	  "AMOUNT", "disk space for old images: a percentage, a size, or off to delete none", 0,
+	  0 },
 	CONFIG_END,
 };
 
@@ -70,9 +73,17 @@ static int check_values(const void *values)
 {
 	const struct agentd_config *config = values;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct image_budget budget = { .off = false };
 
 	if (config->restore_filter)
 		return 0;
+	if (image_budget_parse(config->image_budget, &budget) < 0) {
+		log_error(
+			"cannot use image-budget '%s': it is no amount; write a percentage such as "
+			"10%%, a size such as 5G, or off",
+			config->image_budget);
+		return -EINVAL;
+	}
 	if (!is_link_name("bridge", config->bridge) ||
 	    !is_link_name("wireguard-device", agentd_mesh(config)))
 		return -EINVAL;
@@ -379,6 +390,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	takeover_load(agentd);
 	agentd->facts = facts_new(agentd, &facts_ops);
 	agentd->images = images_new(agentd);
+	agentd->old_images = old_images_new(agentd);
 	agentd->tickets = tickets_new(agentd);
 	agentd->exports = exports_new(agentd);
 	transfer_setup(agentd);
@@ -432,8 +444,10 @@ void agentd_free(struct agentd *agentd)
 	live_logs_free(agentd->live_logs);
 	kept_free(agentd->kept);
 	images_free(agentd->images);
+	old_images_free(agentd->old_images);
 	image_ids_clear(&agentd->image_ids);
 	disk_watch_free(agentd->disk_watch);
+	machine_usage_free(agentd->memory_watch.usage);
 	transfer_teardown(agentd);
 	freezer_free(agentd->freezer);
 	exports_free(agentd->exports);

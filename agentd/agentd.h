@@ -25,6 +25,7 @@
 #include "agentd/stream/stream.h"
 #include "agentd/transfer/transfer.h"
 #include "agentd/volume/volume.h"
+#include "agentd/watch/memory.h"
 #include "agentd/watch/watch.h"
 
 /* Maximum number of output streams per namespace. Each stream opens one engine connection per
@@ -57,6 +58,7 @@ struct agentd_config {
 	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
 	char *volume_socket;   /* socket of ployz-volume */
 	char *btrfs_pool;      /* directory for volumes with that driver, or NULL */
+	char *image_budget;    /* see image_budget_parse() */
 };
 
 /* Returns the name of the mesh device, or NULL if there is no mesh. */
@@ -100,6 +102,11 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 		    size_t *count);
 
 /* --- usage.c */
+typedef void (*usage_fn)(const struct machine_usage *usage, void *userdata);
+/* Measures the machine, and the instances of `request`, or all if that is NULL. It may call `fn`
+ * before it returns. */
+void usage_measure(struct agentd *agentd, const struct usage_request *request, usage_fn fn,
+		   void *userdata);
 void usage_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- usage-read.c: both leave a value unchanged if it is not accounted for */
@@ -136,6 +143,7 @@ struct agentd {
 	struct stream_follow *follow;  /* follows the member record and all policies */
 	struct projection *projection; /* follows the heads, and what the packet filter needs */
 	struct map early_heads;	       /* namespace → head that arrived before `adopted` */
+	struct map removed;	       /* the set of empty namespaces, which the status omits */
 	struct map policies;	       /* namespace → policy; see policies.c */
 	struct map readers;	       /* deploy id → inbox that receives its progress */
 	struct filter *filter;	       /* NULL: the packet filter is off */
@@ -150,6 +158,7 @@ struct agentd {
 	struct queries *queries;
 	struct trial *trial; /* NULL: the firewall is not being tested */
 	struct images *images;
+	struct old_images *old_images;
 	struct image_ids image_ids;
 	struct tickets *tickets;
 	struct exports *exports;
@@ -164,6 +173,7 @@ struct agentd {
 	struct image_watch image_watch;
 	struct runtime_watch runtime_watch;
 	struct disk_watch *disk_watch;
+	struct memory_watch memory_watch;
 	struct locks locks;
 	struct aborts *aborts;
 	struct seals seals;

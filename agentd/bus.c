@@ -1,5 +1,6 @@
 /* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
+#include "agentd/watch/disks.h"
 #include "agentd/deploy/takeover.h"
 #include "agentd/image/bases.h"
 #include "agentd/instance/succession.h"
@@ -579,7 +580,7 @@ static void execute_image_offer(struct bus_call *call, void *object, void *userd
 			       request->digest);
 		return;
 	}
-	exports_offer(agentd->exports, request->digest, &answer);
+	exports_offer(agentd->exports, request, &answer);
 	bus_call_ok(call, &answer);
 	codec_clear(&image_offered_schema, &answer);
 }
@@ -729,13 +730,16 @@ static json_t *status(void *userdata)
 	if (agentd->network.subnet)
 		json_object_set_new(network, "subnet", json_string(agentd->network.subnet));
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
-		json_object_set_new(locks, i->key, lock_status(i->value));
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I, s:o, s:o*}", "engine",
+		if (((const struct lock *)i->value)->held || !map_get(&agentd->removed, i->key))
+			json_object_set_new(locks, i->key, lock_status(i->value));
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I, s:o, s:o*, s:o}", "engine",
 			 engine_status(agentd->engine), "network", network, "filter",
-			 filter_status(agentd->filter), "facts", facts_status(agentd->facts),
-			 "locks", locks, "adopted", agentd->adopted, "instances",
-			 (json_int_t)agentd->controls.count, "standbys", snapshots_standbys(agentd),
-			 "signals_denied", runtime_watch_status(agentd));
+			 filter_status(agentd->filter), "facts",
+			 facts_status(agentd->facts, &agentd->removed), "locks", locks, "adopted",
+			 agentd->adopted, "instances", (json_int_t)agentd->controls.count,
+			 "standbys", snapshots_standbys(agentd), "signals_denied",
+			 runtime_watch_status(agentd), "room",
+			 disk_watch_status(agentd->disk_watch));
 }
 
 int agentd_serve(struct agentd *agentd)

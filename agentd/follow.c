@@ -96,9 +96,10 @@ static void take_head(struct agentd *agentd, const char *subject, const char *ns
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(head_freep) struct head *head = NULL;
 
+	map_remove(&agentd->removed, ns);
 	/* In a large cluster, most heads have no slot on this machine. */
-	if (!data ||
-	    (!memmem(data, size, machine, strlen(machine)) && !kept_knows(agentd->kept, ns)))
+	if (!data || (!memmem(data, size, machine, strlen(machine)) &&
+		      !kept_knows(agentd->kept, ns) && !locks_get(&agentd->locks, ns)))
 		return;
 	if (head_decode(subject, data, size, &head, &failure) < 0) {
 		log_warning(
@@ -106,7 +107,14 @@ static void take_head(struct agentd *agentd, const char *subject, const char *ns
 			ns, failure.message);
 		return;
 	}
+	if (head->revision && head_is_empty(head) && !head->open)
+		map_put(&agentd->removed, ns, agentd);
 	kept_take_head(agentd->kept, head, machine);
+	for (size_t i = 0; i < head->n_services; i++)
+		if (head->services[i].digest)
+			old_images_note_committed(
+				agentd->old_images,
+				image_ids_local(&agentd->image_ids, ns, head->services[i].digest));
 	if (agentd->adopted)
 		apply_checks(agentd, head);
 	else
@@ -163,5 +171,6 @@ void follow_stop(struct agentd *agentd)
 {
 	stream_follow_free(steal(agentd->follow));
 	projection_free(steal(agentd->projection));
+	map_clear(&agentd->removed, NULL);
 	map_clear(&agentd->early_heads, drop_head);
 }

@@ -1,7 +1,6 @@
 /* List: answers agentd.list with this machine's containers as the engine currently reports them. */
 #include "agentd/agentd.h"
 
-#include <sys/statvfs.h>
 
 /* An answer in progress, waiting for the container list and for the inspection of each requested
  * image. */
@@ -21,14 +20,14 @@ struct image_query {
 
 static void disk_space(const struct agentd *agentd, struct agent_listed *listed)
 {
-	struct statvfs fs;
 	const char *root = agentd->engine->root;
+	struct disk disk = { 0 };
 
 	listed->btrfs = agentd->config->btrfs_pool;
-	if (!root || statvfs(root, &fs) < 0)
+	if (!root || disk_read(root, &disk) < 0)
 		return;
-	listed->disk = (uint64_t)fs.f_blocks * fs.f_frsize;
-	listed->disk_free = (uint64_t)fs.f_bavail * fs.f_frsize;
+	listed->disk = (uint64_t)disk_size(&disk);
+	listed->disk_free = disk.free_bytes + (uint64_t)old_images_totals(agentd->old_images)->bytes;
 }
 
 static void add_reservations(const struct agentd *agentd, struct agent_listed *listed)

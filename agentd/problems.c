@@ -92,6 +92,7 @@ static void check(struct problem_list *list, void *userdata)
 
 	check_engine(agentd->engine, list);
 	disk_watch_check(agentd->disk_watch, list);
+	memory_watch_check(&agentd->memory_watch, list);
 	facts_check(agentd->facts, list);
 	check_network(agentd, list);
 	check_containers(agentd, list);
@@ -111,6 +112,8 @@ static void poll_all(void *userdata)
 	image_watch_poll(agentd);
 	runtime_watch_poll(agentd);
 	disk_watch_poll(agentd->disk_watch);
+	old_images_poll(agentd->old_images);
+	memory_watch_poll(agentd);
 	image_scans_poll(agentd);
 }
 

@@ -10,7 +10,8 @@
 
 struct measurement {
 	struct agentd *agentd;
-	struct bus_call *call;
+	usage_fn fn;
+	void *userdata;
 	struct machine_usage answer;
 	size_t next, pending;
 	uint64_t until; /* boot-time clock */
@@ -69,7 +70,7 @@ static void advance(struct measurement *measurement)
 	if (measurement->pending)
 		return;
 	measurement->agentd->measurements--;
-	bus_call_ok(measurement->call, answer);
+	measurement->fn(answer, measurement->userdata);
 	codec_clear(&machine_usage_schema, answer);
 	free(measurement);
 }
@@ -101,21 +102,15 @@ static void add_machine(struct machine_usage *answer, const struct engine *engin
 	answer->disk_free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
 }
 
-void usage_serve(struct bus_call *call, void *request, void *userdata)
+void usage_measure(struct agentd *agentd, const struct usage_request *request, usage_fn fn,
+		   void *userdata)
 {
-	struct agentd *agentd = userdata;
-	struct measurement *measurement;
+	struct measurement *measurement = xmalloc(sizeof(*measurement));
 
-	if (agentd->measurements == MEASUREMENTS_MAX) {
-		bus_call_failf(call, FAILURE_NOT_READY, NEXT_REPEAT,
-			       "cannot measure machine %s: %d measurements are already in progress",
-			       agentd->config->daemon.machine, MEASUREMENTS_MAX);
-		return;
-	}
 	agentd->measurements++;
-	measurement = xmalloc(sizeof(*measurement));
 	*measurement = (struct measurement){ .agentd = agentd,
-					     .call = call,
+					     .fn = fn,
+					     .userdata = userdata,
 					     .until = boot_now_usec() + MEASURE_USEC };
 	codec_init(&machine_usage_schema, &measurement->answer);
 	add_machine(&measurement->answer, agentd->engine);
@@ -124,8 +119,25 @@ void usage_serve(struct bus_call *call, void *request, void *userdata)
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		const struct control *control = i->value;
 
-		if (usage_covers(request, control->fact->ns))
+		if (!request || usage_covers(request, control->fact->ns))
 			add_instance(&measurement->answer, control);
 	}
 	advance(measurement);
+}
+
+static void on_measured(const struct machine_usage *usage, void *call)
+{
+	bus_call_ok(call, usage);
+}
+
+void usage_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	if (agentd->measurements >= MEASUREMENTS_MAX)
+		bus_call_failf(call, FAILURE_NOT_READY, NEXT_REPEAT,
+			       "cannot measure machine %s: %d measurements are already in progress",
+			       agentd->config->daemon.machine, MEASUREMENTS_MAX);
+	else
+		usage_measure(agentd, request, on_measured, call);
 }

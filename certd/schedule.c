@@ -216,7 +216,8 @@ static void check_expiry(const struct cert_view *view, const struct secure_host 
 	next = replacement_step(host);
 	problem_add(list, PROBLEM_CERTIFICATE_EXPIRING, OBJECT_OF(host->host), next_of_hint(next),
 		    "certificate of %s %s on %.10s", host->host, left > 0 ? "expires" : "expired",
-		    date);
+		    date)
+		->severity = left <= 0;
 }
 
 static void add_early(const struct cert_view *view, const struct secure_host *host,

@@ -271,11 +271,12 @@ static json_t *status(void *userdata)
 						    "namespace", r->ns, "phase",
 						    deploy_phase_names[r->record->phase]));
 	}
-	return json_pack("{s:s, s:b, s:I, s:I, s:o, s:o, s:b}", "incarnation", leased->incarnation,
-			 "leases_watched", lease_watch_is_live(leased->watch), "leases",
-			 (json_int_t)lease_watch_all(leased->watch)->count, "executed",
+	return json_pack("{s:s, s:b, s:I, s:I, s:o, s:o, s:b, s:o*}", "incarnation",
+			 leased->incarnation, "leases_watched", lease_watch_is_live(leased->watch),
+			 "leases", (json_int_t)lease_watch_all(leased->watch)->count, "executed",
 			 (json_int_t)leased->executed, "rollouts", rollouts, "log",
-			 projection_status(leased->projection), "indexes_records", true);
+			 projection_status(leased->projection), "indexes_records", true, "present",
+			 present_status(leased->present));
 }
 
 static void check(struct problem_list *list, void *userdata)

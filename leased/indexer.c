@@ -70,8 +70,10 @@ void indexer_serve(struct bus_call *call, void *request, void *userdata)
 	_cleanup_(record_index_freep) struct record_index *index = codec_new(&record_index_schema);
 	struct leased *leased = userdata;
 
-	if (!leased->indexer)
+	if (!leased->indexer) {
 		leased->indexer = indexer_new(leased->daemon->bus);
+		leased->present = present_new(leased->daemon->bus);
+	}
 	if (!stream_follow_is_contradicted(leased->indexer->follow)) {
 		index->generation = stream_follow_seen(leased->indexer->follow)->generation;
 		index->through = (int64_t)leased->indexer->through;

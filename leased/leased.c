@@ -51,6 +51,7 @@ void leased_free(struct leased *leased)
 	lease_watch_free(leased->watch);
 	sd_event_source_disable_unref(leased->failpoint_watch);
 	indexer_free(leased->indexer);
+	present_free(leased->present);
 	observer_free(leased->observer);
 	projection_free(leased->projection);
 	map_clear(&leased->members, NULL);

@@ -36,6 +36,7 @@ struct leased {
 	struct lease_watch *watch;     /* watches the lease bucket */
 	struct projection *projection; /* the machine view: the member records in the log */
 	struct indexer *indexer;       /* of the deploy records; NULL until a check needs it */
+	struct present *present;       /* likewise */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
 	struct map members; /* set of the ids of the machines that take part in deploys */
 	struct reattachment *reattachment;
@@ -207,5 +208,13 @@ void attach_serve(struct leased *leased, struct bus_call *call, const struct dep
 void attach_or_execute(struct leased *leased, struct bus_call *call,
 		       const struct deploy_request *request);
 void attachings_free(struct leased *leased);
+
+/* --- present.c */
+
+struct present *present_new(struct bus *bus);
+/* Returns the namespaces that are not removed, and the sequence of the last head, as a new
+ * reference; or NULL if a check should read all namespaces. `present` may be NULL. */
+json_t *present_status(struct present *present);
+void present_free(struct present *present);
 
 #endif

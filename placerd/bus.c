@@ -45,6 +45,7 @@ int placerd_serve(struct placerd *placerd)
 		{ SUBJECT_PROBE, on_probe },
 		{ SUBJECT_PLAN, on_plan },
 		{ SUBJECT_RISK, assessment_start },
+		{ SUBJECT_IMAGE_NEEDS, needs_start },
 	};
 
 	return daemon_serve(placerd->daemon, verbs, ARRAY_SIZE(verbs), status, placerd);

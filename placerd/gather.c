@@ -55,6 +55,7 @@ static void answer(struct gathering *g)
 		.digests = &g->request->digests,
 		.references = &g->request->references,
 		.pull = g->request->pull,
+		.for_good = g->request->for_good,
 		.failover = g->request->failover,
 		.takeover = g->request->takeover,
 		.head = own ? own->head : NULL,

@@ -86,7 +86,7 @@ void inquiry_list_copies(struct inquiry *inquiry, const struct volume_list *requ
 	for (size_t i = 0; i < inquiry->snapshot->n_members; i++) {
 		const struct member_entry *entry = &inquiry->snapshot->members[i];
 
-		if (entry->probe && entry->probe->engine)
+		if (inquiry->unprobed || (entry->probe && entry->probe->engine))
 			strv_push(&machines, xstrdup(entry->member->id));
 	}
 	bus_scatter_until(inquiry->placerd->daemon->bus, SUBJECT_COPY_LIST, machines, request, usec,

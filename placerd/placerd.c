@@ -45,6 +45,8 @@ void placerd_free(struct placerd *placerd)
 		gather_drop(LIST_FIRST(&placerd->gatherings));
 	while (!LIST_EMPTY(&placerd->assessments))
 		assessment_drop(LIST_FIRST(&placerd->assessments));
+	while (!LIST_EMPTY(&placerd->searches))
+		needs_drop(LIST_FIRST(&placerd->searches));
 	sizes_clear(placerd);
 	while (!LIST_EMPTY(&placerd->probings))
 		probe_drop(LIST_FIRST(&placerd->probings));

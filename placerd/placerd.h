@@ -43,6 +43,7 @@ struct placerd {
 	LIST_HEAD(, gathering) gatherings;   /* plans in progress */
 	LIST_HEAD(, probing) probings;	     /* probes of this machine in progress */
 	LIST_HEAD(, assessment) assessments; /* answers to placerd.risk in progress */
+	LIST_HEAD(, need_search) searches; /* answers to placerd.image.needs in progress */
 	struct map sizes;		     /* machine → its last measured listing; see sizes.c */
 	struct snapshot *last;		     /* of the last plan, or NULL */
 	struct preview *preview;	     /* the last plan for ployzctl, or NULL */
@@ -103,6 +104,7 @@ struct inquiry {
 	loop_fn done; /* called from the loop when no answer is pending */
 	void *userdata;
 	struct deadline deadline; /* of the request that it serves */
+	bool unprobed; /* all members are asked for their copies */
 	struct bus_scatter *probes, *copies;
 	struct probing *own; /* probe of this machine, made without the bus */
 };
@@ -141,6 +143,12 @@ void sizes_clear(struct placerd *placerd);
 /* The handler of placerd.risk; `userdata` is the placerd. */
 void assessment_start(struct bus_call *call, void *request, void *userdata);
 void assessment_drop(struct assessment *assessment);
+
+/* --- needs.c */
+
+/* The handler of placerd.image.needs; `userdata` is the placerd. */
+void needs_start(struct bus_call *call, void *request, void *userdata);
+void needs_drop(struct need_search *search);
 
 /* --- gather.c */
 

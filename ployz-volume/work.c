@@ -229,20 +229,23 @@ static int run_forget(const struct work *work, struct failure *failure)
 	return listing_forget(work->state, work->job->listing, failure);
 }
 
-/* Returns the free bytes at the absolute path, or at its nearest parent that exists, or -1. */
-static int64_t free_bytes(const char *path)
+/* Reports the disk of the absolute path, or of its nearest parent that exists. */
+static void report_room(const char *path, struct report *report)
 {
 	_cleanup_free_ char *parent = xstrdup(path);
-	struct statfs fs;
+	struct disk disk = { 0 };
+	int r = 0;
 
-	while (statfs(parent[0] ? parent : "/", &fs) < 0) {
+	report->total_bytes = -1;
+	while ((r = disk_read(parent[0] ? parent : "/", &disk)) < 0) {
 		char *slash = strrchr(parent, '/');
 
-		if (errno != ENOENT || !slash)
-			return -1;
+		if (r != -ENOENT || !slash)
+			return;
 		*slash = '\0';
 	}
-	return (int64_t)fs.f_bavail * fs.f_frsize;
+	report->total_bytes = (int64_t)disk.free_bytes;
+	report->disk_bytes = disk_size(&disk);
 }
 
 /* Returns at least 1 for a usable pool, and otherwise 0. */
@@ -336,7 +339,7 @@ int work_run(struct work *work, struct failure *failure)
 		return failure_set(failure, FAILURE_INVALID, NULL, "cannot run job %s: it needs %s",
 				   job_kind_names[job->kind], lacks);
 	if (job->kind == JOB_CHECK && job->path) {
-		work->report->total_bytes = free_bytes(job->path);
+		report_room(job->path, work->report);
 		report_access(job->path, work->report);
 	}
 	if (job->kind == JOB_CHECK && job->source)

@@ -157,11 +157,11 @@ void prune_free(struct prune *prune);
 
 /* --- spool.c: serves agentd.download and agentd.upload */
 void spool_serve_file(struct bus_call *call, void *request, void *userdata);
-/* Returns the bytes that the file's disk can spare, or UINT64_MAX if that is not known. */
-uint64_t spool_room(int file);
+/* Returns the bytes that agentd's disk can spare, or INT64_MAX if that is not known. */
+int64_t spool_room(const struct agentd *agentd);
 /* Fails the client and returns false if the disk is too full for a file of this size, or if `error`
  * is a negative errno. `action` completes "cannot". */
-bool spool_check(struct client *client, const char *action, int file, uint64_t size, int error);
+bool spool_check(struct client *client, const char *action, uint64_t size, int error);
 
 /* --- load.c: serves agentd.image.upload and agentd.image.load */
 void load_serve_build(struct bus_call *call, void *request, void *userdata);

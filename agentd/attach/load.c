@@ -12,6 +12,7 @@
 #include "agentd/image/oci.h"
 
 /* The file, the engine's copy of it and the image are on the disk at the same time. */
+#define ROOM_STEP_BYTES (64LL << 20)
 #define UPLOAD_COPIES 3
 #define UNPACK_BYTES ((size_t)128 << 10) /* for each turn of the loop */
 #define LOADED_NAME "Loaded image: "
@@ -33,6 +34,10 @@ struct load {
 	struct engine_request *request;
 	struct image_lookup *lookup;
 	struct stored_flush *flush;
+	int64_t room_bytes; /* the archive's size for which room is made */
+	uint64_t room_pass; /* see old_images_make_room() */
+	bool has_room;
+	struct timer *room; /* set once the upload has waited for that */
 };
 
 static void fail(const struct load *load, enum failure_code code, const char *hint, const char *why)
@@ -54,7 +59,7 @@ static bool check_file(const struct load *load, int error)
 {
 	_cleanup_free_ char *action = xasprintf("load image %.200s", load->name);
 
-	return spool_check(load->client, action, load->file,
+	return spool_check(load->client, action,
 			   load->intake ? intake_size(load->intake) : load->size, error);
 }
 
@@ -81,7 +86,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(load, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
-	stored_mark(load->client->agentd, load->client->ns, seen->digest);
+	stored_mark_brought(load->client->agentd, seen->digest);
 	close(fd_steal(&load->file));
 	r = stored_flush(load->client->agentd, load->name, on_flushed, load, &load->flush);
 	if (r < 0)
@@ -288,12 +293,51 @@ static bool store(struct load *load)
 	return false;
 }
 
+static void on_room_poll(void *userdata)
+{
+	client_wake(((struct load *)userdata)->client);
+}
+
+/* The size of an upload is not known, so room is made for each further ROOM_STEP_BYTES. */
+static bool awaits_room(struct load *load)
+{
+	struct agentd *agentd = load->client->agentd;
+
+	if ((int64_t)load->size >= load->room_bytes) {
+		load->room_bytes = (int64_t)load->size + ROOM_STEP_BYTES;
+		load->room_pass = 0;
+		load->has_room = false;
+	}
+	if (!load->has_room)
+		load->has_room = !old_images_make_room(agentd->old_images,
+						       load->room_bytes + ROOM_STEP_BYTES,
+						       CLAIM_ORDINARY, &load->room_pass);
+	if (load->has_room)
+		return false;
+	if (!load->room)
+		load->room = timer_new(agentd->daemon->loop, on_room_poll, load);
+	timer_arm(load->room, ROOM_POLL_USEC);
+	return true;
+}
+
+/* The engine unpacks the archive. Returns false after failing the client. */
+static bool check_engine_room(const struct load *load)
+{
+	if (disk_room_at(load->client->agentd->engine->root, CLAIM_ORDINARY) >= (int64_t)load->size)
+		return true;
+	fail(load, FAILURE_FAILED, "free up space on that disk, then " NEXT_REPEAT,
+	     "the disk of the container engine has no room for it");
+	return false;
+}
+
 static void end_input(struct load *load)
 {
 	const struct client *client = load->client;
 	const struct bases_filter filter = { client->ns, load->base, ENGINE_USEC };
 
 	load->received = true;
+	if (!check_engine_room(load))
+		return;
 	if (!load->intake)
 		ask_load(load);
 	else if (!intake_identify(load->intake, client->ns ? strchr(load->name, ':') + 1 : ""))
@@ -308,7 +352,8 @@ static void poll_load(void *work)
 {
 	struct load *load = work;
 
-	if (load->received || (!queue_size(&load->plain) && !unpack(load)) || !store(load))
+	if (load->received || awaits_room(load) || (!queue_size(&load->plain) && !unpack(load)) ||
+	    !store(load))
 		return;
 	if (queue_size(&load->plain) || queue_size(&load->client->input))
 		client_wake(load->client);
@@ -325,6 +370,7 @@ static void on_release(void *work)
 	engine_cancel(load->request);
 	image_lookup_cancel(load->lookup);
 	stored_flush_free(load->flush);
+	timer_free(load->room);
 	bases_free(load->bases);
 	intake_free(load->intake);
 	ZSTD_freeDCtx(load->zstd);
@@ -367,10 +413,13 @@ void load_serve_build(struct bus_call *call, void *request, void *userdata)
 	 * That store gets gzip as it is, because a pulled image with that layer needs the same
 	 * file. */
 	if (upload->ns)
-		load->intake = intake_new(
-			load->file,
-			MIN2(spool_room(load->file) / UPLOAD_COPIES, (uint64_t)INTAKE_MAX_BYTES),
-			agentd->engine->containerd);
+		load->intake =
+			intake_new(load->file,
+				   MIN2(((uint64_t)spool_room(agentd) +
+					 (uint64_t)old_images_totals(agentd->old_images)->bytes) /
+						UPLOAD_COPIES,
+					(uint64_t)INTAKE_MAX_BYTES),
+				   agentd->engine->containerd);
 	else if (load->base || (load->zstd && agentd->engine->podman))
 		load->intake = intake_new(load->file, UINT64_MAX, agentd->engine->containerd);
 	client_invite(client, false);

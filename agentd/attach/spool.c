@@ -5,7 +5,6 @@
 
 #include <fcntl.h>
 #include <libgen.h>
-#include <sys/statvfs.h>
 
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
@@ -29,22 +28,16 @@ static void fail(const struct spool *spool, enum failure_code code, const char *
 	client_fail(spool->client, code, hint, "cannot %s: %s", spool->action, why);
 }
 
-uint64_t spool_room(int file)
+int64_t spool_room(const struct agentd *agentd)
 {
-	struct statvfs fs;
-	uint64_t bytes = 0;
-
-	if (fstatvfs(file, &fs) < 0)
-		return UINT64_MAX;
-	bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-	return bytes - MIN2(bytes, (uint64_t)COPY_DISK_BYTES);
+	return MAX2(disk_room_at(agentd->config->daemon.state, CLAIM_ORDINARY), (int64_t)0);
 }
 
-bool spool_check(struct client *client, const char *action, int file, uint64_t size, int error)
+bool spool_check(struct client *client, const char *action, uint64_t size, int error)
 {
 	const struct daemon_config *config = &client->agentd->config->daemon;
 
-	if (error == 0 && size > UNCHECKED_BYTES && !spool_room(file))
+	if (error == 0 && size > UNCHECKED_BYTES && !spool_room(client->agentd))
 		error = -ENOSPC;
 	if (error < 0)
 		client_fail(client, FAILURE_FAILED, failure_write_hint(error),
@@ -62,7 +55,7 @@ static bool append(struct spool *spool, const void *data, size_t size)
 		spool->file = open(config->state, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	r = spool->file < 0 ? -errno : fd_write(spool->file, data, size);
 	spool->size += (off_t)size;
-	return spool_check(spool->client, spool->action, spool->file, (uint64_t)spool->size, r);
+	return spool_check(spool->client, spool->action, (uint64_t)spool->size, r);
 }
 
 /* The engine also writes to the volumes of a container that a move or a snapshot has stopped. */

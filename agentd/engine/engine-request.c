@@ -333,3 +333,14 @@ void engine_ask_detached(struct engine *engine, const char *method, const char *
 	engine_ask(engine, method, path, NULL, usec, on_detached, xasprintf("%s %s", method, path),
 		   NULL);
 }
+
+void engine_ask_usage(struct engine *engine, engine_fn fn, void *userdata,
+		      struct engine_request **ret)
+{
+	/* An older API also measures every container and volume. */
+	const int types_api = 42;
+	const int api = MAX2(engine->api.used, MIN2(engine->api.newest, types_api));
+	_cleanup_free_ char *path = xasprintf("/v1.%d/system/df?type=image&type=build-cache", api);
+
+	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, fn, userdata, ret);
+}

@@ -129,6 +129,9 @@ json_t *engine_status(const struct engine *engine);
 void engine_ask(struct engine *engine, const char *method, const char *path, const json_t *body,
 		uint64_t usec, engine_fn fn, void *userdata, struct engine_request **ret);
 void engine_cancel(struct engine_request *request);
+/* Asks for the disk space of the images and the build cache, as engine_ask() does. */
+void engine_ask_usage(struct engine *engine, engine_fn fn, void *userdata,
+		      struct engine_request **ret);
 /* Sends a request without a callback; a failure is only logged. */
 void engine_ask_detached(struct engine *engine, const char *method, const char *path,
 			 uint64_t usec);

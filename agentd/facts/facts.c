@@ -344,13 +344,15 @@ void facts_check(const struct facts *facts, struct problem_list *list)
 				    facts_refused(facts, i->key));
 }
 
-json_t *facts_status(const struct facts *facts)
+json_t *facts_status(const struct facts *facts, const struct map *omitted)
 {
 	json_t *namespaces = json_object();
 
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));) {
 		const struct fact_list *list = i->value;
 
+		if (map_get(omitted, list->ns) && list->acked == list->version)
+			continue;
 		json_object_set_new(namespaces, list->ns,
 				    json_pack("{s:I, s:I, s:b, s:b}", "instances",
 					      (json_int_t)list->n_instances, "sequence",

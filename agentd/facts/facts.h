@@ -164,7 +164,7 @@ void facts_each(struct facts *facts, void (*fn)(struct instance *fact, void *use
 const struct failure *facts_refused(const struct facts *facts, const char *ns);
 /* Adds problems with reading or publishing facts to `list`. */
 void facts_check(const struct facts *facts, struct problem_list *list);
-json_t *facts_status(const struct facts *facts);
+json_t *facts_status(const struct facts *facts, const struct map *omitted);
 
 /* --- facts-judge.c (pure): classifies the conflicting entry after a failed append */
 enum facts_verdict {

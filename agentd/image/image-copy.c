@@ -7,7 +7,6 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <sys/epoll.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agentd/image/bases.h"
@@ -28,6 +27,8 @@ struct content {
 struct copy {
 	struct agentd *agentd;
 	char *id, *from;
+	enum room_claim claim;
+	int64_t lacked_bytes; /* see copy_lacked_bytes() */
 	char *config_id; /* digest of the configuration; differs from an id of containerd */
 	char *loaded;	 /* the id that this machine's engine has printed, or NULL */
 	loop_fn progress;
@@ -150,7 +151,7 @@ static void on_offer(const struct failure *failure, void *answer, void *userdata
 static void ask_offer(void *userdata)
 {
 	struct copy *copy = userdata;
-	const struct image_offer request = { .digest = copy->id };
+	const struct image_offer request = { .digest = copy->id, .claim = (int)copy->claim };
 
 	bus_ask(copy->agentd->daemon->bus, SUBJECT_IMAGE_OFFER, copy->from, &request,
 		COPY_OFFER_USEC, on_offer, copy, &copy->offer_request);
@@ -330,13 +331,17 @@ static int open_archive(struct copy *copy)
 	return copy->archive < 0 ? -errno : 0;
 }
 
-static bool has_space(const struct copy *copy)
+/* The archive and the unpacked layers exist at the same time. */
+static bool has_space(struct copy *copy)
 {
-	struct statvfs fs;
+	const char *state = copy->agentd->config->daemon.state, *root = copy->agentd->engine->root;
+	_cleanup_free_ char *own = disk_device(state), *engines = root ? disk_device(root) : NULL;
+	const int64_t bytes = (int64_t)copy->archive_size * (streq(own, engines) ? 2 : 1);
 
-	return fstatvfs(copy->archive, &fs) < 0 ||
-	       (uint64_t)fs.f_bavail * fs.f_frsize >=
-		       (uint64_t)copy->archive_size + COPY_DISK_BYTES;
+	if (disk_room_at(state, copy->claim) >= bytes && disk_room_at(root, copy->claim) >= bytes)
+		return true;
+	copy->lacked_bytes = bytes;
+	return false;
 }
 
 /* Returns 0, or a negative errno after ending the copy. */
@@ -548,7 +553,7 @@ static void on_limit(void *userdata)
 	finish(userdata, "the copy timed out after an hour");
 }
 
-struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, enum room_claim claim, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata)
 {
 	struct copy *copy = xcalloc(1, sizeof(*copy));
@@ -557,6 +562,7 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 	copy->agentd = agentd;
 	copy->id = xstrdup(id);
 	copy->from = xstrdup(from);
+	copy->claim = claim;
 	copy->progress = progress;
 	copy->done = done;
 	copy->userdata = userdata;
@@ -579,6 +585,11 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 const char *copy_loaded(const struct copy *copy)
 {
 	return copy->loaded ? copy->loaded : copy->config_id;
+}
+
+int64_t copy_lacked_bytes(const struct copy *copy)
+{
+	return copy->lacked_bytes;
 }
 
 void copy_free(struct copy *copy)

@@ -7,7 +7,6 @@
 
 #include <fcntl.h>
 #include <sys/mman.h>
-#include <sys/statvfs.h>
 
 #include "agentd/image/bases.h"
 #include "agentd/image/intake.h"
@@ -20,6 +19,7 @@
 struct image_export {
 	struct agentd *agentd;
 	const char *id;
+	enum room_claim claim;
 	struct image_offered offered;
 	struct engine_request *request;
 	uint64_t received_usec; /* of the last request or data; boot-time clock */
@@ -66,12 +66,10 @@ static void fail_intake(struct image_export *e)
 
 static bool has_room(struct image_export *e)
 {
-	struct statvfs fs;
-
 	if (intake_size(e->intake) - e->checked_bytes <= DISK_CHECK_BYTES)
 		return true;
 	e->checked_bytes = intake_size(e->intake);
-	return fstatvfs(e->file, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= COPY_DISK_BYTES;
+	return disk_room_at(e->agentd->config->daemon.state, e->claim) >= 0;
 }
 
 static enum http_flow on_archive(_unused_ int status, const char *data, size_t size, void *userdata)
@@ -238,11 +236,11 @@ static void advance(void *userdata)
 	e->offered.state = OFFERED_READY;
 }
 
-struct image_export *image_export_new(struct agentd *agentd, const char *id)
+struct image_export *image_export_new(struct agentd *agentd, const char *id, enum room_claim claim)
 {
 	struct image_export *e = xmalloc(sizeof(*e));
 
-	*e = (struct image_export){ .agentd = agentd, .id = id, .index_file = -1 };
+	*e = (struct image_export){ .agentd = agentd, .id = id, .claim = claim, .index_file = -1 };
 	codec_init(&image_offered_schema, &e->offered);
 	e->offered.state = OFFERED_EXPORTING;
 	e->file = open(agentd->config->daemon.state, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);

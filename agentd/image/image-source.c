@@ -57,13 +57,15 @@ static void export_free(void *p)
 	free(e);
 }
 
-static struct export *export_new(struct exports *exports, const char *id)
+/* The archive is temporary, so that of a spare may take as much as any other. */
+static struct export *export_new(struct exports *exports, const struct image_offer *offer)
 {
 	struct export *e = xcalloc(1, sizeof(*e));
 
 	e->exports = exports;
-	e->id = xstrdup(id);
-	e->image = image_export_new(exports->agentd, e->id);
+	e->id = xstrdup(offer->digest);
+	e->image = image_export_new(exports->agentd, e->id,
+				    offer->claim == CLAIM_RECOVERY ? CLAIM_RECOVERY : CLAIM_ORDINARY);
 	return e;
 }
 
@@ -198,15 +200,24 @@ static void on_admitted(int fd, void *userdata)
 
 /* --- requests */
 
-void exports_offer(struct exports *exports, const char *id, struct image_offered *ret)
+bool exports_have(const struct exports *exports, const char *id)
 {
+	const struct export *e = map_get(&exports->all, id);
+
+	return e && image_export_poll(e->image)->state == OFFERED_EXPORTING;
+}
+
+void exports_offer(struct exports *exports, const struct image_offer *offer,
+		   struct image_offered *ret)
+{
+	const char *id = offer->digest;
 	struct export *e = map_get(&exports->all, id);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct ticket ticket;
 
 	/* A failed export is reported once and retried on the next request. */
 	if (!e) {
-		e = export_new(exports, id);
+		e = export_new(exports, offer);
 		map_put(&exports->all, id, e);
 	}
 	e->used = boot_now_usec();

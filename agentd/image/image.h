@@ -4,11 +4,13 @@
 #define PLOYZ_AGENTD_IMAGE_H
 
 #include "agentd/engine/engine.h"
+#include "agentd/image/old-images.h"
 #include "agentd/instance/instance.h"
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
 #include "agentd/stream/stream.h"
 #include "lib/base/address.h"
+#include "lib/daemon/disk.h"
 #include "lib/daemon/flush.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
@@ -35,7 +37,6 @@
 #define COPY_CONFIG_MAX (1024 * 1024) /* maximum size of an image configuration */
 #define COPY_LAYERS_MAX 1000
 #define COPY_IMAGES_MAX 500	       /* maximum number of local images searched for layers */
-#define COPY_DISK_BYTES (512ull << 20) /* disk space to keep free */
 
 struct agentd;
 
@@ -46,6 +47,8 @@ void images_free(struct images *images);
 void images_prepare(struct images *images, const struct agent_prepare *order,
 		    struct bus_call *call);
 void images_forget(struct images *images, const char *ns);
+/* Whether an open deploy has asked for the image, or it is being copied to or from here. */
+bool images_are_using(const struct images *images, const struct stored_image *image);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 
@@ -54,6 +57,18 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 /* Records that agentd has fetched, copied or started the image. `ns` may be NULL. An error is
  * logged. */
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id);
+/* The same for an image that has just arrived; `id` is the engine's. */
+void stored_mark_brought(const struct agentd *agentd, const char *id);
+bool stored_is_marked(const struct agentd *agentd, const char *id);
+/* Removes the marks of the images that something else has deleted. */
+void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_images *list);
+/* `failure` may be NULL. The callback may take the list's contents. The survey is freed after it. */
+typedef void (*stored_fn)(const struct failure *failure, struct stored_images *list,
+			  void *userdata);
+/* Lists the images, and deletes the one with the id `doomed` unless that is NULL. */
+struct stored_survey *stored_survey_new(struct agentd *agentd, const char *doomed, stored_fn fn,
+					void *userdata);
+void stored_survey_free(struct stored_survey *survey);
 /* Writes the files of a loaded image to the disk, as flush_start() does. After STORED_FLUSH_USEC,
  * it logs a warning and calls `fn` with 0. `image` is borrowed. */
 struct stored_flush;
@@ -148,6 +163,8 @@ struct pull_layers {
 	struct map map; /* layer → struct pull_layer */
 	char *error;
 	char *digest; /* what the tag meant in the registry, if the engine has printed it */
+	bool brings_layer; /* the engine lacks a layer */
+	bool unchanged; /* the engine has had the image */
 };
 void pull_line(struct pull_layers *layers, const char *line, size_t size);
 void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total);
@@ -172,20 +189,24 @@ struct exports;
 struct exports *exports_new(struct agentd *agentd);
 void exports_free(struct exports *exports);
 /* Answers an image.offer; the answer is owned by the caller. */
-void exports_offer(struct exports *exports, const char *id, struct image_offered *ret);
+void exports_offer(struct exports *exports, const struct image_offer *offer,
+		   struct image_offered *ret);
+bool exports_have(const struct exports *exports, const char *id);
 
 /* --- image-copy.c: copies the missing layers of an image from another machine */
 struct copy;
 /* `progress` is called when data arrives. `done` is called once: with an error, or with NULL after
  * the engine has loaded the image (without a tag). Neither callback is called before this function
  * returns. */
-struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, enum room_claim claim, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata);
 /* Returns the engine's id of the loaded image, borrowed. */
 const char *copy_loaded(const struct copy *copy);
 /* Returns the error of an image load, or NULL, and sets *loaded to the id of an image without a tag
  * if that is still NULL. The caller owns both. */
 char *copy_load_error(const struct engine_answer *answer, char **loaded);
+/* Returns the room that a copy needs if it has failed for lack of that room, and otherwise 0. */
+int64_t copy_lacked_bytes(const struct copy *copy);
 void copy_free(struct copy *copy);
 void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total);
 

@@ -2,10 +2,17 @@
  * reports the progress. */
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
+#include "lib/model/rules/image-needs.h"
 
 #define PULL_LINE_MAX (64 * 1024)
 /* The first request waits this long for an image that is here, which saves a second request. */
 #define FIRST_ANSWER_USEC 200000ULL
+#define FRESH_MS (3600 * 1000LL) /* an image that is younger was built for its deploy */
+#define ENDED_JOB_USEC                                                                      \
+	(3600 * 1000000ULL)	      /* a machine with spares is never told to forget them \
+				       */
+#define PULL_NOISE_BYTES (16LL << 20) /* what others may write while a pull brings nothing */
+#define UNPACKED_FACTOR 4 /* the room that a pull takes, as a multiple of its download */
 
 /* A job that fetches one image for one deploy; a repeated request returns the job's progress.
  * Services that use the same image may have different `pull` settings. */
@@ -24,6 +31,12 @@ struct image_job {
 	char *from;		   /* a machine that has the image, or NULL */
 	char *login_name;	   /* name of the secret with registry credentials, or NULL */
 	char *login;		   /* HTTP header with the credentials; wiped when freed */
+	enum room_claim claim;
+	struct timer *room;   /* watches the disk during a pull, or waits for room */
+	int64_t room_before;  /* when the pull began */
+	int64_t lacked_bytes; /* what the first attempt has lacked; 0: it has not */
+	uint64_t room_pass;   /* see old_images_make_room() */
+	char *warning;	      /* as in struct agent_prepared */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* the name or reference being pulled */
@@ -75,6 +88,7 @@ static void answer_job(const struct image_job *job, struct agent_prepared *ret)
 	ret->reason = xstrdup(job->reason);
 	ret->hint = xstrdup(engine_disk_hint(job->reason));
 	ret->seen = codec_copy(&image_seen_schema, job->seen);
+	ret->warning = xstrdup(job->warning);
 	sum(job, &ret->done_bytes, &ret->total_bytes);
 }
 
@@ -101,6 +115,8 @@ static void job_free(void *p)
 	engine_cancel(job->request);
 	engine_cancel(job->pulling);
 	timer_free(job->idle);
+	timer_free(job->room);
+	free(job->warning);
 	copy_free(job->copy);
 	pull_clear(&job->layers);
 	strbuf_clear(&job->line);
@@ -138,16 +154,49 @@ static bool is_copying_by_id(const struct image_job *job)
 	return job->state == PREPARED_PULLING && job->copy && streq(job->image, job->wanted);
 }
 
+static bool is_deploying(const struct image_job *job)
+{
+	const struct lock *lock = job->ns ? locks_get(&job->images->agentd->locks, job->ns) : NULL;
+
+	return lock && lock->held && streq(lock->deploy, job->deploy);
+}
+
+static bool is_forgotten(const struct image_job *job)
+{
+	return job->state != PREPARED_PULLING && !is_deploying(job) &&
+	       boot_now_usec() - job->reported > ENDED_JOB_USEC;
+}
+
 /* Ends the namespace's jobs, except those of the deploy `kept`, which may be NULL. */
 static void forget_jobs(struct images *images, const char *ns, const char *kept)
 {
 	for (struct map_item *i = NULL; (i = map_next(&images->jobs, i));) {
 		const struct image_job *job = i->value;
 
-		if (streq(job->ns, ns) && !(kept && streq(job->deploy, kept)) &&
-		    !is_copying_by_id(job))
+		if (is_forgotten(job) ||
+		    (streq(job->ns, ns) && !(kept && streq(job->deploy, kept)) &&
+		     !is_copying_by_id(job)))
 			job_free(map_remove(&images->jobs, i->key));
 	}
+}
+
+bool images_are_using(const struct images *images, const struct stored_image *image)
+{
+	const struct exports *exports = images->agentd->exports;
+
+	for (struct map_item *i = NULL; (i = map_next(&images->jobs, i));) {
+		const struct image_job *job = i->value;
+
+		if (job->state != PREPARED_PULLING && !is_deploying(job))
+			continue;
+		if (job->seen ? streq(job->seen->digest, image->id)
+			      : image_has_name(image, job->wanted ?: job->image))
+			return true;
+	}
+	for (char **alias = image->aliases; alias && *alias; alias++)
+		if (exports_have(exports, *alias))
+			return true;
+	return exports_have(exports, image->id);
 }
 
 void images_forget(struct images *images, const char *ns)
@@ -308,6 +357,42 @@ static int record_ids(const struct image_job *job)
 	return r < 0 ? r : image_ids_set(ids, job->ns, job->digest, job->seen->digest);
 }
 
+/* An image that a user has had on the machine for some time stays the user's. */
+static bool is_brought(const struct image_job *job, const struct image_seen *seen)
+{
+	const int64_t now_ms = (int64_t)(time_now_usec() / 1000);
+
+	if (job->copy || (job->fetched && !job->layers.unchanged))
+		return true;
+	return !stored_is_marked(job->images->agentd, seen->digest) &&
+	       (str_starts(job->name, IMAGE_BUILT) || now_ms - seen->built_ms < FRESH_MS);
+}
+
+static void note_arrival(struct image_job *job, const struct image_seen *seen)
+{
+	const struct agentd *agentd = job->images->agentd;
+
+	if (!is_brought(job, seen)) {
+		if (job->fetched)
+			stored_mark(agentd, NULL, seen->digest);
+		return;
+	}
+	stored_mark_brought(agentd, seen->digest);
+	if (job->claim == CLAIM_SPARE)
+		old_images_note_committed(agentd->old_images, seen->digest);
+}
+
+static char *warn_of_room(const struct agentd *agentd)
+{
+	struct disk disk = { 0 };
+
+	if (!agentd->engine->root || disk_read(agentd->engine->root, &disk) < 0)
+		return NULL;
+	return room_warning(agentd->config->daemon.machine,
+			    (int64_t)disk.free_bytes + old_images_totals(agentd->old_images)->bytes,
+			    disk_size(&disk));
+}
+
 /* `named` states whether the image was found under the name in the request. */
 static void take(struct image_job *job, const struct image_seen *seen, bool named)
 {
@@ -315,8 +400,8 @@ static void take(struct image_job *job, const struct image_seen *seen, bool name
 	const bool is_tag = naming_is_tag(job->name);
 	int r;
 
-	if (job->fetched || job->copy)
-		stored_mark(agentd, NULL, seen->digest);
+	note_arrival(job, seen);
+	job->warning = warn_of_room(agentd);
 	if (!runs_here(job, seen)) {
 		fail(job,
 		     xasprintf("cannot use image %s: it is built for %s, and this machine is %s",
@@ -348,6 +433,68 @@ static void take(struct image_job *job, const struct image_seen *seen, bool name
 		ready(job);
 }
 
+/* --- room */
+
+/* The first attempt of a recovery also leaves room, if old images could give it. */
+static enum room_claim claim_of(const struct image_job *job)
+{
+	const struct old_totals *old = old_images_totals(job->images->agentd->old_images);
+
+	return job->claim == CLAIM_RECOVERY && !job->lacked_bytes && old->count ? CLAIM_ORDINARY
+										: job->claim;
+}
+
+static void arm_room(struct image_job *job, loop_fn fn)
+{
+	timer_free(job->room);
+	job->room = timer_new(job->images->agentd->daemon->loop, fn, job);
+	timer_arm(job->room, ROOM_POLL_USEC);
+}
+
+static void copy(struct image_job *job);
+static void ask_engine(struct image_job *job);
+
+static void await_room(void *userdata)
+{
+	struct image_job *job = userdata;
+
+	if (old_images_make_room(job->images->agentd->old_images, job->lacked_bytes,
+				 job->claim == CLAIM_SPARE ? CLAIM_SPARE : CLAIM_ORDINARY,
+				 &job->room_pass)) {
+		arm_room(job, await_room);
+	} else if (job->copy) {
+		copy_free(steal(job->copy));
+		copy(job);
+	} else {
+		pull_clear(&job->layers);
+		ask_engine(job);
+	}
+}
+
+/* Returns true if the job is tried once more, after old images have been deleted for `bytes`. */
+static bool retries_with_room(struct image_job *job, int64_t bytes)
+{
+	if (job->lacked_bytes || !bytes)
+		return false;
+	job->lacked_bytes = bytes;
+	arm_room(job, await_room);
+	return true;
+}
+
+static void fail_for_room(struct image_job *job)
+{
+	const struct agentd *agentd = job->images->agentd;
+	struct disk disk = { 0 };
+	_cleanup_free_ char *reserve = NULL;
+
+	if (agentd->engine->root && disk_read(agentd->engine->root, &disk) < 0)
+		disk = (struct disk){ 0 };
+	reserve = size_human((uint64_t)room_reserve(job->claim, disk_size(&disk)));
+	fail(job, xasprintf("cannot fetch image %s: %s: %s of the disk must stay free; "
+			    "`ployzctl doctor` shows what takes the room",
+			    job->name, strerror(ENOSPC), reserve));
+}
+
 /* --- from another machine */
 
 static void on_copied_seen(const struct engine_answer *answer, const struct image_seen *seen,
@@ -367,7 +514,11 @@ static void on_copied(const char *error, void *userdata)
 {
 	struct image_job *job = userdata;
 
-	if (error)
+	if (error && retries_with_room(job, copy_lacked_bytes(job->copy)))
+		return;
+	if (error && copy_lacked_bytes(job->copy) && job->claim != CLAIM_RECOVERY)
+		fail_for_room(job);
+	else if (error)
 		fail(job,
 		     xasprintf("cannot copy image %s from machine %s: %s%s%s", job->image,
 			       job->from, error, job->not_pulled ? "; the pull failed too: " : "",
@@ -396,8 +547,8 @@ static void copy(struct image_job *job)
 				    arch_name(job->images->agentd->engine->arch)));
 		return;
 	}
-	job->copy = copy_new(job->images->agentd, source_id(job), job->from, on_copying, on_copied,
-			     job);
+	job->copy = copy_new(job->images->agentd, source_id(job), job->from, claim_of(job),
+			     on_copying, on_copied, job);
 	job->reported = 0;
 	on_copying(job);
 }
@@ -480,6 +631,7 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 
 	job->pulling = NULL;
 	timer_disarm(job->idle);
+	timer_disarm(job->room);
 	if (job->line.size)
 		pull_line(&job->layers, job->line.text, job->line.size);
 	strbuf_clear(&job->line);
@@ -507,8 +659,30 @@ static void on_pull_idle(void *userdata)
 		return;
 	}
 	engine_cancel(steal(job->pulling));
+	timer_disarm(job->room);
 	message = xasprintf("%s; check this machine's connection to the registry", why);
 	not_pulled(job, message);
+}
+
+/* The size of an image is not known before its pull, so the disk is watched. A pull that only
+ * finds the image unchanged needs no room. */
+static void watch_room(void *userdata)
+{
+	struct image_job *job = userdata;
+	const int64_t room = disk_room_at(job->images->agentd->engine->root, claim_of(job));
+	int64_t done = 0, total = 0;
+
+	if (room >= 0 ||
+	    !(job->layers.brings_layer || job->room_before - room > PULL_NOISE_BYTES)) {
+		timer_arm(job->room, ROOM_POLL_USEC);
+		return;
+	}
+	engine_cancel(steal(job->pulling));
+	timer_disarm(job->idle);
+	strbuf_clear(&job->line);
+	pull_sum(&job->layers, &done, &total);
+	if (!retries_with_room(job, MAX2(UNPACKED_FACTOR * total, job->room_before - room + 1)))
+		fail_for_room(job);
 }
 
 /* A reference may name another registry, which must not get the credentials. */
@@ -530,8 +704,10 @@ static void ask_engine(struct image_job *job)
 					      .done = on_pulled,
 					      .userdata = job };
 
-	assert(!job->idle);
-	job->idle = timer_new(agentd->daemon->loop, on_pull_idle, job);
+	if (!job->idle)
+		job->idle = timer_new(agentd->daemon->loop, on_pull_idle, job);
+	job->room_before = disk_room_at(agentd->engine->root, claim_of(job));
+	arm_room(job, watch_room);
 	timer_arm(job->idle, PULL_IDLE_USEC);
 	engine_http(agentd->engine, path, &options, NULL, &job->pulling);
 }
@@ -641,6 +817,7 @@ static struct image_job *find_job(struct images *images, const char *key,
 		found = map_remove(&images->jobs, i->key);
 		free(job->deploy);
 		job->deploy = xstrdup(order->command.deploy);
+		job->claim = (enum room_claim)order->claim;
 		map_put(&images->jobs, key, job);
 	}
 	return found;
@@ -666,6 +843,7 @@ void images_prepare(struct images *images, const struct agent_prepare *order, st
 		job->source = codec_copy(&image_seen_schema, order->source);
 		job->committed = xstrdup(order->committed);
 		job->pull = order->pull;
+		job->claim = (enum room_claim)order->claim;
 		job->wanted = xstrdup(order->digest);
 		job->registry = xstrdup(order->reference);
 		job->from = xstrdup(order->from);

@@ -46,7 +46,7 @@ void intake_free(struct intake *intake);
 /* --- image-export.c */
 struct image_export;
 /* Begins to read the image from the engine. `id` is borrowed. */
-struct image_export *image_export_new(struct agentd *agentd, const char *id);
+struct image_export *image_export_new(struct agentd *agentd, const char *id, enum room_claim claim);
 /* Returns the offer, without an address and a token (borrowed). It ends a stalled export. */
 const struct image_offered *image_export_poll(struct image_export *e);
 /* Returns a new descriptor that has the offered file at *ret, or a negative value. */

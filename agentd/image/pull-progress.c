@@ -26,6 +26,10 @@ void pull_line(struct pull_layers *layers, const char *line, size_t size)
 		free(layers->digest);
 		layers->digest = xstrdup(status + strlen(DIGEST));
 	}
+	if (status && str_starts(status, "Pulling fs layer"))
+		layers->brings_layer = true;
+	if (status && str_starts(status, "Status: Image is up to date"))
+		layers->unchanged = true;
 	/* Count only the download; the engine's counter restarts at zero for unpacking. */
 	if (!id || total <= 0 || done < 0 || (status && !str_starts(status, "Downloading")))
 		return;
@@ -54,4 +58,5 @@ void pull_clear(struct pull_layers *layers)
 	map_clear(&layers->map, free);
 	free(steal(layers->error));
 	free(steal(layers->digest));
+	layers->brings_layer = layers->unchanged = false;
 }

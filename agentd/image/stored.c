@@ -1,5 +1,6 @@
 /* Stored images: lists the engine's images, and deletes one on request. An empty file in
- * used-images/ marks each image that agentd has fetched, copied or started. */
+ * used-images/ marks each image that agentd has fetched, copied or started. A second one, whose
+ * name ends with BROUGHT, permits agentd to delete the image by itself. */
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
 
@@ -8,10 +9,14 @@
 
 #define LIST_USEC (12 * 1000000ull) /* for each of two requests; the client waits for 30 s */
 #define FULL_RETRIES 16		    /* for each tag, and for the digests of an image */
+#define BROUGHT ".brought"
 
-struct survey {
+struct stored_survey {
 	struct agentd *agentd;
-	struct bus_call *call;
+	char *doomed; /* the id of the image to delete, or NULL */
+	stored_fn fn;
+	void *userdata;
+	struct engine_request *request;
 	struct stored_images list;
 	const struct stored_image *target; /* the image that is being deleted */
 	size_t untagged;		   /* number of its tags that are deleted */
@@ -26,9 +31,9 @@ struct stored_flush {
 	void *userdata;
 };
 
-static char *mark_path(const struct agentd *agentd, const char *id)
+static char *mark_path(const struct agentd *agentd, const char *id, const char *suffix)
 {
-	return xasprintf("%s/used-images/%s", agentd->config->daemon.state, id);
+	return xasprintf("%s/used-images/%s%s", agentd->config->daemon.state, id, suffix);
 }
 
 static void on_flushed(int error, void *userdata)
@@ -86,16 +91,17 @@ void stored_flush_free(struct stored_flush *flush)
 	free(flush);
 }
 
-void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
+/* --- marks */
+
+static void write_mark(const struct agentd *agentd, const char *id, const char *suffix)
 {
-	_cleanup_free_ char *directory = mark_path(agentd, ""), *path = NULL;
+	_cleanup_free_ char *directory = mark_path(agentd, "", ""), *path = NULL;
 	_cleanup_close_ int fd = -1;
 	int r;
 
-	id = image_ids_local(&agentd->image_ids, ns, id);
 	if (!id || !layers_digest_valid(id))
 		return;
-	path = mark_path(agentd, id);
+	path = mark_path(agentd, id, suffix);
 	r = directory_make(directory, 0700);
 	if (r >= 0)
 		fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -103,19 +109,68 @@ void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
 		log_errno(LOG_WARNING, r < 0 ? r : -errno, "cannot write %s", path);
 }
 
-static void survey_free(struct survey *survey)
+static bool has_mark(const struct agentd *agentd, const char *id, const char *suffix)
 {
+	_cleanup_free_ char *path = mark_path(agentd, id, suffix);
+
+	return access(path, F_OK) == 0;
+}
+
+static void remove_mark(const struct agentd *agentd, const char *id, const char *suffix)
+{
+	_cleanup_free_ char *path = mark_path(agentd, id, suffix);
+
+	if (unlink(path) < 0 && errno != ENOENT)
+		log_errno(LOG_WARNING, -errno, "cannot remove %s", path);
+}
+
+void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
+{
+	write_mark(agentd, image_ids_local(&agentd->image_ids, ns, id), "");
+}
+
+/* An image that has only the first mark is from an earlier release, or was found here. */
+void stored_mark_brought(const struct agentd *agentd, const char *id)
+{
+	if (!has_mark(agentd, id, ""))
+		write_mark(agentd, id, BROUGHT);
+	write_mark(agentd, id, "");
+	old_images_note_brought(agentd->old_images, id);
+}
+
+bool stored_is_marked(const struct agentd *agentd, const char *id)
+{
+	return has_mark(agentd, id, "");
+}
+
+/* --- a survey */
+
+void stored_survey_free(struct stored_survey *survey)
+{
+	if (!survey)
+		return;
+	engine_cancel(survey->request);
 	codec_clear(&stored_images_schema, &survey->list);
+	free(survey->doomed);
 	free(survey);
 }
 
-static void fail(struct survey *survey, enum failure_code code, const char *hint, const char *why)
+static void end(struct stored_survey *survey, const struct failure *failure)
 {
-	bus_call_failf(survey->call, code, hint, "cannot %s%.19s on machine %s: %s",
-		       survey->target ? "delete image " : "list the images",
-		       survey->target ? survey->target->id : "",
-		       survey->agentd->config->daemon.machine, why);
-	survey_free(survey);
+	survey->fn(failure, &survey->list, survey->userdata);
+	stored_survey_free(survey);
+}
+
+static void fail(struct stored_survey *survey, enum failure_code code, const char *hint,
+		 const char *why)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	failure_set(&failure, code, hint, "cannot %s%.19s on machine %s: %s",
+		    survey->target ? "delete image " : "list the images",
+		    survey->target ? survey->target->id : "",
+		    survey->agentd->config->daemon.machine, why);
+	end(survey, &failure);
 }
 
 static const char *text_of(const json_t *object, const char *key)
@@ -124,7 +179,7 @@ static const char *text_of(const json_t *object, const char *key)
 }
 
 /* Podman omits the prefix of some ids. */
-static struct stored_image *find(const struct survey *survey, const char *id)
+static struct stored_image *find(const struct stored_survey *survey, const char *id)
 {
 	for (size_t i = 0; i < survey->list.n_images; i++) {
 		struct stored_image *image = &survey->list.images[i];
@@ -137,24 +192,18 @@ static struct stored_image *find(const struct survey *survey, const char *id)
 
 /* --- deletion */
 
-static void delete_next(struct survey *survey);
+static void delete_next(struct stored_survey *survey);
 
-static void end_deletion(struct survey *survey)
+static void end_deletion(struct stored_survey *survey)
 {
-	const struct image_ref *request = bus_call_request(survey->call);
-	_cleanup_free_ char *path = mark_path(survey->agentd, survey->target->id);
-
-	if (unlink(path) < 0 && errno != ENOENT)
-		log_errno(LOG_WARNING, -errno, "cannot remove %s", path);
-	log_notice("image %s deleted by operator %s", request->id,
-		   request->operator_ ? request->operator_ : "-");
-	bus_call_ok(survey->call, NULL);
-	survey_free(survey);
+	remove_mark(survey->agentd, survey->target->id, BROUGHT);
+	remove_mark(survey->agentd, survey->target->id, "");
+	end(survey, NULL);
 }
 
 /* Docker forgets a name even if it cannot save its list of names, so each attempt gets further. The
  * deletion of the layers needs no room. */
-static void on_disk_full(struct survey *survey)
+static void on_disk_full(struct stored_survey *survey)
 {
 	if (survey->retries++ < FULL_RETRIES)
 		delete_next(survey);
@@ -166,11 +215,12 @@ static void on_disk_full(struct survey *survey)
 
 static void on_deleted(const struct engine_answer *answer, void *userdata)
 {
-	struct survey *survey = userdata;
+	struct stored_survey *survey = userdata;
 	/* Podman reports errors with status 200. */
 	const char *error =
 		json_string_value(json_array_get(json_object_get(answer->json, "Errors"), 0));
 
+	survey->request = NULL;
 	if (!error && !engine_ok(answer) && answer->status != 404)
 		error = answer->message;
 	if (error && strstr(error, "no space left on device")) {
@@ -186,17 +236,9 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 		end_deletion(survey);
 }
 
-static bool is_deploying(const struct agentd *agentd)
-{
-	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
-		if (((const struct lock *)i->value)->held)
-			return true;
-	return false;
-}
-
 /* An image with several tags can be deleted at once only with `force`, which also overrides the
  * protection of containers. `noprune` keeps its untagged parents, which a revision may need. */
-static void delete_next(struct survey *survey)
+static void delete_next(struct stored_survey *survey)
 {
 	const struct stored_image *image = survey->target;
 	struct engine *engine = survey->agentd->engine;
@@ -210,19 +252,17 @@ static void delete_next(struct survey *survey)
 				    name)
 			: xasprintf("/images/%s?noprune=1", name);
 
-	if (image->used)
+	if (image->used || images_are_using(survey->agentd->images, image))
 		fail(survey, FAILURE_REFUSED, "run `ployzctl image ls`",
-		     "a container or another image uses it");
-	else if (is_deploying(survey->agentd))
-		fail(survey, FAILURE_LEASE_HELD, "repeat the command when the deploy has ended",
-		     "a deploy is in progress there");
+		     "a container, a deploy or another image uses it");
 	else
-		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, survey, NULL);
+		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, survey,
+			   &survey->request);
 }
 
 /* --- the list */
 
-static void mark_used(const struct survey *survey, const json_t *users, const char *key)
+static void mark_used(const struct stored_survey *survey, const json_t *users, const char *key)
 {
 	for (size_t i = 0; i < json_array_size(users); i++) {
 		struct stored_image *image = find(survey, text_of(json_array_get(users, i), key));
@@ -232,8 +272,9 @@ static void mark_used(const struct survey *survey, const json_t *users, const ch
 	}
 }
 
-static bool is_list(struct survey *survey, const struct engine_answer *answer)
+static bool is_list(struct stored_survey *survey, const struct engine_answer *answer)
 {
+	survey->request = NULL;
 	if (engine_ok(answer) && json_is_array(answer->json))
 		return true;
 	fail(survey, FAILURE_ENGINE, "run `ployzctl doctor`", answer->message);
@@ -242,27 +283,23 @@ static bool is_list(struct survey *survey, const struct engine_answer *answer)
 
 static void on_containers(const struct engine_answer *answer, void *userdata)
 {
-	struct survey *survey = userdata;
-	const bool removes = bus_call_subject(survey->call) == SUBJECT_IMAGE_REMOVE;
+	struct stored_survey *survey = userdata;
 
 	if (!is_list(survey, answer))
 		return;
 	mark_used(survey, answer->json, "ImageID");
-	if (removes)
-		survey->target = find(
-			survey, ((const struct image_ref *)bus_call_request(survey->call))->id);
-	if (survey->target) {
+	if (survey->doomed)
+		survey->target = find(survey, survey->doomed);
+	if (survey->target)
 		delete_next(survey);
-		return;
-	}
-	bus_call_ok(survey->call, removes ? NULL : &survey->list);
-	survey_free(survey);
+	else
+		end(survey, NULL);
 }
 
-static void add_image(struct survey *survey, const char *id, const json_t *item)
+static void add_image(struct stored_survey *survey, const char *id, const json_t *item)
 {
 	struct stored_image *image = array_add(survey->list.images, survey->list.n_images);
-	_cleanup_free_ char *path = mark_path(survey->agentd, id);
+	_cleanup_free_ char *path = mark_path(survey->agentd, id, "");
 	const json_t *tag;
 	struct stat mark;
 	size_t index;
@@ -277,11 +314,13 @@ static void add_image(struct survey *survey, const char *id, const json_t *item)
 		if (json_is_string(tag) && !strstr(json_string_value(tag), "<none>"))
 			strv_push(&image->tags, xstrdup(json_string_value(tag)));
 	image->aliases = image_ids_aliases(&survey->agentd->image_ids, id);
+	image->brought = image->idle_s != USAGE_UNKNOWN && has_mark(survey->agentd, id, BROUGHT);
+	image->used = images_are_using(survey->agentd->images, image);
 }
 
 static void on_images(const struct engine_answer *answer, void *userdata)
 {
-	struct survey *survey = userdata;
+	struct stored_survey *survey = userdata;
 	const json_t *item;
 	size_t i;
 
@@ -295,14 +334,75 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 	}
 	mark_used(survey, answer->json, "ParentId");
 	engine_ask(survey->agentd->engine, "GET", "/containers/json?all=1", NULL, LIST_USEC,
-		   on_containers, survey, NULL);
+		   on_containers, survey, &survey->request);
 }
 
-void stored_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+struct stored_survey *stored_survey_new(struct agentd *agentd, const char *doomed, stored_fn fn,
+					void *userdata)
 {
-	struct survey *survey = xmalloc(sizeof(*survey));
+	struct stored_survey *survey = xmalloc(sizeof(*survey));
 
-	*survey = (struct survey){ .agentd = userdata, .call = call };
-	engine_ask(survey->agentd->engine, "GET", "/images/json?all=1", NULL, LIST_USEC, on_images,
-		   survey, NULL);
+	*survey = (struct stored_survey){
+		.agentd = agentd, .doomed = xstrdup(doomed), .fn = fn, .userdata = userdata
+	};
+	engine_ask(agentd->engine, "GET", "/images/json?all=1", NULL, LIST_USEC, on_images, survey,
+		   &survey->request);
+	return survey;
+}
+
+/* A mark would make the same image Ployz's own when its user gets it again. A recent mark may be
+ * of an image that has arrived after the list. */
+void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_images *list)
+{
+	_cleanup_free_ char *directory = mark_path(agentd, "", "");
+	_cleanup_(closedirp) DIR *entries = opendir(directory);
+	const time_t recent = (time_t)((time_now_usec() - 4 * LIST_USEC) / 1000000);
+	const struct dirent *entry = NULL;
+
+	while (entries && (entry = readdir(entries))) {
+		struct stat mark;
+		bool stale = layers_digest_valid(entry->d_name) &&
+			     fstatat(dirfd(entries), entry->d_name, &mark, 0) == 0 &&
+			     mark.st_mtime < recent;
+
+		for (size_t i = 0; stale && i < list->n_images; i++)
+			stale = !streq(list->images[i].id, entry->d_name);
+		if (!stale)
+			continue;
+		remove_mark(agentd, entry->d_name, BROUGHT);
+		remove_mark(agentd, entry->d_name, "");
+	}
+}
+
+/* --- the requests */
+
+static void on_listed(const struct failure *failure, struct stored_images *list, void *call)
+{
+	if (failure)
+		bus_call_fail(call, failure);
+	else
+		bus_call_ok(call, list);
+}
+
+static void on_removed(const struct failure *failure, _unused_ struct stored_images *list,
+		       void *call)
+{
+	const struct image_ref *request = bus_call_request(call);
+
+	if (!failure)
+		log_notice("image %s deleted by operator %s", request->id,
+			   request->operator_ ? request->operator_ : "-");
+	on_listed(failure, NULL, call);
+}
+
+void stored_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	if (bus_call_subject(call) == SUBJECT_IMAGE_LIST) {
+		stored_survey_new(agentd, NULL, on_listed, call);
+		return;
+	}
+	old_images_recount(agentd->old_images);
+	stored_survey_new(agentd, ((const struct image_ref *)request)->id, on_removed, call);
 }

@@ -4,13 +4,86 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-static void on_created(struct transfer *transfer)
+/* --- the room */
+
+static void on_copied(const struct volume_step *step, void *userdata)
 {
+	struct transfer *transfer = userdata;
+	struct volume_step warned = *step;
+
+	warned.warning = transfer->warning;
+	adoption_on_copied(&warned, transfer);
+}
+
+/* To adopt a copy that Ployz has made is a recovery. */
+static enum room_claim claim_of(const struct transfer *transfer)
+{
+	_cleanup_(volume_copy_freep) struct volume_copy *own = codec_new(&volume_copy_schema);
+
+	return container_volume_parse(transfer->agentd->migrated, transfer->order->source, own)
+		       ? CLAIM_RECOVERY
+		       : CLAIM_ORDINARY;
+}
+
+/* Returns false after failing the task. `step` is the result of JOB_DISK. */
+static bool check_room(struct transfer *transfer, const struct volume_step *step)
+{
+	const int64_t free_bytes = step->total_bytes, disk_bytes = step->done_bytes + free_bytes;
+	const int64_t reserve = room_reserve(claim_of(transfer), disk_bytes);
+	const int64_t left = free_bytes - transfer->source_bytes;
+	_cleanup_free_ char *has = size_human((uint64_t)free_bytes);
+	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
+	_cleanup_free_ char *needs = size_human((uint64_t)transfer->source_bytes);
+
+	transfer->warning = room_warning(transfer->agentd->config->daemon.machine, left, disk_bytes);
+	if (!reserve || left >= reserve)
+		return true;
+	transfer_fail(transfer, "free space there, and " NEXT_REPEAT,
+		      "%s of disk space is free, of which %s must stay free, but the copy needs %s",
+		      has, kept, needs);
+	return false;
+}
+
+/* If the disk or the source cannot be read, the copy reports the reason. */
+static void on_disk(const struct volume_step *step, void *userdata)
+{
+	struct transfer *transfer = userdata;
 	const struct volume_job job = { .kind = JOB_COPY,
 					.path = transfer->path,
 					.source = transfer->source };
 
-	transfer->job = job_start(transfer->agentd, &job, -1, adoption_on_copied, transfer);
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	transfer->job = NULL;
+	if (step->state == VOLUME_STEP_FAILED || check_room(transfer, step))
+		transfer->job = job_start(transfer->agentd, &job, -1, on_copied, transfer);
+}
+
+static void read_disk(void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct volume_job job = { .kind = JOB_DISK, .path = transfer->path };
+
+	if (!creation_awaits_images(transfer, transfer->source_bytes, read_disk))
+		transfer->job = job_start(transfer->agentd, &job, -1, on_disk, transfer);
+}
+
+static void on_measured(const struct volume_step *step, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	transfer->job = NULL;
+	transfer->source_bytes = MAX2(step->total_bytes, (int64_t)0);
+	read_disk(transfer);
+}
+
+static void on_created(struct transfer *transfer)
+{
+	const struct volume_job job = { .kind = JOB_MEASURE, .path = transfer->source };
+
+	transfer->job = job_start(transfer->agentd, &job, -1, on_measured, transfer);
 }
 
 /* --- an archive */

@@ -130,8 +130,14 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy)
 }
 
 static void take_check(struct volume_listed *listed, const struct volume_step *step,
-		       const char *pool)
+		       const struct agentd *agentd)
 {
+	const char *pool = agentd->config->btrfs_pool;
+	struct disk pool_disk = { 0 };
+
+	listed->disk_bytes = step->disk_bytes;
+	if (pool && disk_read(pool, &pool_disk) == 0)
+		listed->pool_disk_bytes = disk_size(&pool_disk);
 	if (step->done_bytes > 0)
 		listed->pool_bytes = step->done_bytes;
 	else if (pool)
@@ -140,7 +146,7 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
 		listed->free_bytes = step->total_bytes;
 	if (listed->free_bytes >= 0)
-		listed->free_bytes += listed->superseded_bytes;
+		listed->free_bytes += listed->superseded_bytes + old_images_volume_bytes(agentd->old_images);
 	if (step->state == VOLUME_STEP_FAILED) {
 		listed->problem = xstrdup(step->reason);
 		listed->hint = xstrdup(step->hint);
@@ -164,7 +170,7 @@ static bool try_answer(struct catalog *catalog)
 	listed->measuring = !complete;
 	listed->superseded_bytes = copies_superseded_bytes(catalog->agentd->copies);
 	if (check)
-		take_check(listed, check, catalog->agentd->config->btrfs_pool);
+		take_check(listed, check, catalog->agentd);
 	for (size_t i = 0; complete && i < catalog->paths.count; i++)
 		sizes_forget_failure(catalog->agentd->transfers.sizes,
 				     catalog->paths.items[i].value);

@@ -98,18 +98,36 @@ static void create(struct transfer *transfer)
 			   on_created, transfer, &transfer->creation);
 }
 
-/* The machine reports its superseded standbys as free space. */
+static void retry_for_room(struct transfer *transfer, loop_fn fn)
+{
+	timer_free(transfer->room);
+	transfer->room = timer_new(transfer->agentd->daemon->loop, fn, transfer);
+	timer_arm(transfer->room, ROOM_POLL_USEC);
+}
+
+bool creation_awaits_images(struct transfer *transfer, int64_t bytes, loop_fn again)
+{
+	struct old_images *old = transfer->agentd->old_images;
+
+	if (is_for_pool(transfer) || !old_images_share_disk(old) ||
+	    !old_images_make_room(old, bytes, CLAIM_ORDINARY, &transfer->room_pass))
+		return false;
+	retry_for_room(transfer, again);
+	return true;
+}
+
+/* The machine reports its old images and its superseded standbys as free space. */
 static void make_room(void *userdata)
 {
 	struct transfer *transfer = userdata;
+	const struct volume_order *order = transfer->order;
 
-	if (transfer->order->fits || is_for_pool(transfer) || !standbys_give_up(transfer->agentd)) {
-		create(transfer);
+	if (order->needed_bytes && creation_awaits_images(transfer, order->needed_bytes, make_room))
 		return;
-	}
-	if (!transfer->room)
-		transfer->room = timer_new(transfer->agentd->daemon->loop, make_room, transfer);
-	timer_arm(transfer->room, REMOVAL_RETRY_USEC);
+	if (order->fits || is_for_pool(transfer) || !standbys_give_up(transfer->agentd))
+		create(transfer);
+	else
+		retry_for_room(transfer, make_room);
 }
 
 /* Returns false after failing the task. */

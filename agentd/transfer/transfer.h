@@ -33,6 +33,7 @@ struct engine_volume {
 	char *path;    /* its directory; NULL: its files cannot be copied */
 	char *error;   /* the reason if `path` is NULL */
 	char *device;  /* what it mounts, or NULL */
+	char *project; /* of Compose, or NULL */
 	char **users;  /* names of the containers */
 	char *running; /* one of them that is running, or NULL */
 	/* Ids of the containers that mount it writable and run, or are paused. */
@@ -83,7 +84,10 @@ struct transfer {
 	bool confirmed;		     /* the new copy is complete and synced */
 	char *source;		     /* the directory to adopt or clone, or the basis, or NULL */
 	char *original;		     /* the engine volume to clone or to continue, or NULL */
-	struct timer *room;	     /* set while superseded standbys are removed for the copy */
+	struct timer *room;	     /* set while room is made for the copy */
+	uint64_t room_pass;	     /* see old_images_make_room() */
+	int64_t source_bytes;	     /* disk space of the data to adopt */
+	char *warning;		     /* about the room that the adoption leaves, or NULL */
 	struct timer *input;	     /* set while an import waits for the operator */
 	struct authority *authority; /* of the operator who sends an archive */
 	struct freeze *freeze;
@@ -173,6 +177,9 @@ void steps_notify(struct agentd *agentd, const char *deploy, const char *ns, con
 void creation_start(struct transfer *transfer, const struct map *volumes, const char *error,
 		    void (*created)(struct transfer *transfer));
 void creation_provide(struct bus_call *call, void *request, void *userdata);
+/* Has old images deleted for `bytes`. Returns true if that must be awaited; `again` then gets the
+ * transfer, and repeats this call. */
+bool creation_awaits_images(struct transfer *transfer, int64_t bytes, loop_fn again);
 
 /* --- snapshots.c: agentd.volume.freeze, thaw, clone, keep and trim */
 void snapshots_freeze(struct bus_call *call, void *request, void *userdata);

@@ -33,6 +33,7 @@ static void transfer_free(void *p)
 	volume_order_free(transfer->order);
 	volume_send_free(transfer->send);
 	free(transfer->name);
+	free(transfer->warning);
 	free(transfer->path);
 	free(transfer->listing);
 	free(transfer->continues);

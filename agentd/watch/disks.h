@@ -13,7 +13,9 @@ enum room_use {
 	ROOM_IMAGES,
 	ROOM_BUILD_CACHE,
 	ROOM_VOLUMES,
-	ROOM_COPIES, /* snapshots, standbys and replaced copies */
+	ROOM_COPIES, /* snapshots and replaced copies, which `volume prune` deletes */
+	ROOM_STANDBYS,
+	ROOM_ORIGINALS, /* the volumes of the Compose projects that were taken over */
 	ROOM_LOGS,
 	ROOM_STORE,
 	ROOM_OTHER, /* the rest; it is not measured */
@@ -22,7 +24,7 @@ enum room_use {
 struct room {
 	uint64_t bytes[ROOM_USES];
 	uint64_t files[ROOM_USES]; /* the engine does not count those of images */
-	bool idle_images;	   /* an image has no container */
+	bool prunable_images;	   /* `image prune --keep 1` deletes one */
 	bool incomplete;	   /* a measurement has failed */
 };
 /* Takes the engine's answer to /system/df. */
@@ -49,5 +51,7 @@ struct disk_watch *disk_watch_new(struct agentd *agentd);
 void disk_watch_free(struct disk_watch *watch);
 void disk_watch_poll(struct disk_watch *watch);
 void disk_watch_check(struct disk_watch *watch, struct problem_list *list);
+/* Returns the room for copies and the old images, as a new reference. */
+json_t *disk_watch_status(const struct disk_watch *watch);
 
 #endif

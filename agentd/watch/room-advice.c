@@ -9,6 +9,7 @@ static const char *const names[ROOM_USES] = {
 	[ROOM_IMAGES] = "images",     [ROOM_BUILD_CACHE] = "build cache",
 	[ROOM_VOLUMES] = "volumes",   [ROOM_COPIES] = "snapshots and old copies",
 	[ROOM_LOGS] = "logs",	      [ROOM_STORE] = "the store",
+	[ROOM_STANDBYS] = "standbys", [ROOM_ORIGINALS] = "Compose's original volumes",
 	[ROOM_OTHER] = "other files",
 };
 
@@ -43,7 +44,6 @@ void room_take_engine(struct room *room, const json_t *usage)
 
 		own += size - shared;
 		most_shared = MAX2(most_shared, shared);
-		room->idle_images |= !number_of(item, "Containers");
 	}
 	room->bytes[ROOM_IMAGES] = layers ? layers : own + most_shared;
 	json_array_foreach (json_object_get(usage, "BuildCache"), i, item)
@@ -63,8 +63,9 @@ static int compare_shares(const void *a, const void *b)
 /* Copies can share their blocks with a volume, so they get at most what the others leave. */
 static struct ranking rank(const struct room *room, const struct disk *disk)
 {
-	static const enum room_use order[] = { ROOM_STORE,  ROOM_LOGS,	      ROOM_VOLUMES,
-					       ROOM_IMAGES, ROOM_BUILD_CACHE, ROOM_COPIES };
+	static const enum room_use order[] = { ROOM_STORE,    ROOM_LOGS,	ROOM_VOLUMES,
+					       ROOM_IMAGES,   ROOM_BUILD_CACHE, ROOM_ORIGINALS,
+					       ROOM_STANDBYS, ROOM_COPIES };
 	const bool inodes = disk_lacks_inodes(disk_judge(disk));
 	const uint64_t *amounts = inodes ? room->files : room->bytes;
 	uint64_t left = inodes ? disk->used_inodes : disk->used_bytes;
@@ -110,9 +111,10 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 {
 	switch (use) {
 	case ROOM_IMAGES:
-		return room->idle_images ? xstrdup("`ployzctl image prune --keep 1` deletes the "
-						   "images of earlier revisions")
-					 : NULL;
+		return room->prunable_images
+			       ? xstrdup("`ployzctl image prune --keep 1` deletes the "
+					 "images of earlier revisions")
+			       : NULL;
 	case ROOM_BUILD_CACHE:
 		return xstrdup(
 			"on that machine, `docker builder prune --all` deletes the build cache");
@@ -121,6 +123,12 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 			       "enlarge the disk");
 	case ROOM_COPIES:
 		return xstrdup("`ployzctl volume prune` deletes snapshots and old copies");
+	case ROOM_STANDBYS:
+		return xstrdup("`ployzctl volume standby NAMESPACE --on MACHINE` makes a standby "
+			       "elsewhere, and prints the command that deletes this one");
+	case ROOM_ORIGINALS:
+		return xstrdup("on that machine, `docker compose down -v` in the directory of the "
+			       "project deletes them; after a takeover, Ployz uses its own copies");
 	case ROOM_LOGS:
 		return xstrdup("a lower `log` limit in the manifests shortens the logs");
 	case ROOM_OTHER:
@@ -133,7 +141,7 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 	}
 }
 
-/* The largest use with a step comes first. What Ployz can delete itself follows; on a full disk it
+/* The largest use with a step comes first. What nothing uses follows; on a full disk it
  * helps even if it is small. */
 struct next_step room_step(const struct room *room, const struct disk *disk, const char *path)
 {
@@ -143,7 +151,8 @@ struct next_step room_step(const struct room *room, const struct disk *disk, con
 
 	for (size_t i = 0; i < ROOM_USES; i++) {
 		const struct share *share = &ranking.shares[i];
-		const bool prunable = share->use == ROOM_IMAGES || share->use == ROOM_COPIES;
+		const bool prunable = share->use == ROOM_IMAGES || share->use == ROOM_COPIES ||
+				      share->use == ROOM_ORIGINALS;
 		const bool uncounted = share->use == ROOM_IMAGES && ranking.inodes;
 		const bool helps = share->amount > (full ? 0 : ranking.total / SMALL_DIVISOR);
 		_cleanup_free_ char *step = step_of(room, share->use, ranking.inodes, path);

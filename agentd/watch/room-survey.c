@@ -3,8 +3,6 @@
 #include "agentd/agentd.h"
 #include "agentd/watch/disks.h"
 
-#define DF_TYPES_API 42 /* an older API also measures every container and volume */
-
 struct directory {
 	char *path;
 	enum room_use use;
@@ -103,30 +101,45 @@ static void on_usage(const struct engine_answer *answer, void *userdata)
 	measure_next(survey);
 }
 
-static void ask_engine(struct room_survey *survey)
+/* `copy` may be NULL. `volume prune` leaves an archive's snapshot and a copy in transit. */
+static enum room_use use_of(const struct volume_copy *copy)
 {
-	struct engine *engine = survey->agentd->engine;
-	const int api = MAX2(engine->api.used, MIN2(engine->api.newest, DF_TYPES_API));
-	_cleanup_free_ char *path = xasprintf("/v1.%d/system/df?type=image&type=build-cache", api);
+	if (!copy)
+		return ROOM_VOLUMES;
+	if (copy->capture && copy->capture->kind == CAPTURE_STANDBY)
+		return ROOM_STANDBYS;
+	if (copy->capture && copy->capture->kind == CAPTURE_EXPORT)
+		return ROOM_VOLUMES;
+	return copy->state == COPY_KEPT || copy->state == COPY_REPLACED || copy->expires ||
+			       copy->superseded_bytes
+		       ? ROOM_COPIES
+		       : ROOM_VOLUMES;
+}
 
-	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_usage, survey, &survey->request);
+/* Whether the volume is of a stopped Compose project whose namespace runs here. */
+static bool is_original(const struct agentd *agentd, const struct engine_volume *volume)
+{
+	for (struct map_item *i = NULL; !volume->running && (i = map_next(&agentd->controls, i));)
+		if (streq(((const struct control *)i->value)->fact->ns, volume->project))
+			return true;
+	return false;
 }
 
 /* The volumes of other programs count as other files. */
-static void add_volume(struct room_survey *survey, const char *name, const char *path)
+static void add_volume(struct room_survey *survey, const char *name,
+		       const struct engine_volume *volume)
 {
 	const struct agentd *agentd = survey->agentd;
 	_cleanup_(volume_copy_freep) struct volume_copy *named = codec_new(&volume_copy_schema);
 
-	if (container_volume_parse(agentd->migrated, name, named)) {
-		const struct volume_copy *copy =
-			copies_get(agentd->copies, named->ns, named->volume, named->generation);
-		const bool old = copy && (copy->state == COPY_KEPT || copy->state == COPY_REPLACED);
-
-		add(survey, old ? ROOM_COPIES : ROOM_VOLUMES, path);
-	} else if (map_get(&agentd->image_dirs.map, name)) {
-		add(survey, ROOM_VOLUMES, path);
-	}
+	if (container_volume_parse(agentd->migrated, name, named))
+		add(survey,
+		    use_of(copies_get(agentd->copies, named->ns, named->volume, named->generation)),
+		    volume->path);
+	else if (map_get(&agentd->image_dirs.map, name))
+		add(survey, ROOM_VOLUMES, volume->path);
+	else if (is_original(agentd, volume))
+		add(survey, ROOM_ORIGINALS, volume->path);
 }
 
 static void on_volumes(const struct map *volumes, const char *error, void *userdata)
@@ -136,9 +149,9 @@ static void on_volumes(const struct map *volumes, const char *error, void *userd
 	survey->inventory = NULL;
 	survey->room.incomplete = error != NULL;
 	for (struct map_item *i = NULL; volumes && (i = map_next(volumes, i));)
-		add_volume(survey, i->key, ((const struct engine_volume *)i->value)->path);
+		add_volume(survey, i->key, i->value);
 	if (contains(survey, survey->agentd->engine->root))
-		ask_engine(survey);
+		engine_ask_usage(survey->agentd->engine, on_usage, survey, &survey->request);
 	else
 		measure_next(survey);
 }

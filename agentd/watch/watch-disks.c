@@ -197,9 +197,27 @@ void disk_watch_check(struct disk_watch *watch, struct problem_list *list)
 		if (i != PLACE_STATE)
 			check_disk_room(list, labels[i], place->path, &place->disk);
 		problem = problem_find(list, &key);
-		if (problem && place->first->room)
-			explain(problem, place->first);
+		if (!problem || !place->first->room)
+			continue;
+		place->first->room->prunable_images =
+			old_images_totals(watch->agentd->old_images)->prunable;
+		explain(problem, place->first);
 	}
+}
+
+json_t *disk_watch_status(const struct disk_watch *watch)
+{
+	const struct agentd *agentd = watch->agentd;
+	const struct watched_disk *volumes = watch->places[PLACE_VOLUMES].first;
+	const struct disk disk = volumes ? volumes->disk : (struct disk){ 0 };
+	const struct old_totals *old = old_images_totals(agentd->old_images);
+	const int64_t room = (int64_t)disk.free_bytes + copies_superseded_bytes(agentd->copies) +
+			     old_images_volume_bytes(agentd->old_images);
+
+	return json_pack("{s:I, s:I, s:I, s:I, s:I}", "disk_bytes", (json_int_t)disk_size(&disk),
+			 "free_bytes", (json_int_t)room, "old_images", (json_int_t)old->count,
+			 "left_images", (json_int_t)old->n_left, "left_bytes",
+			 (json_int_t)old->left_bytes);
 }
 
 struct disk_watch *disk_watch_new(struct agentd *agentd)

@@ -11,6 +11,7 @@ static struct deploy *record_new(const struct rollout *r)
 	record->deploy = xstrdup(request->deploy);
 	record->ns = xstrdup(r->ns);
 	record->verb = xstrdup(request->verb);
+	record->refresh = request->capture && request->capture->kind == CAPTURE_STANDBY;
 	record->operator_ = xstrdup(request->operator_);
 	record->from = xstrdup(request->from);
 	record->why = xstrdup(request->why);

@@ -61,6 +61,7 @@ static enum phase_result read_history(struct rollout *r)
 
 enum phase_result phase_load_start(struct rollout *r)
 {
+	r->oldest_known = 0;
 	if (must_remember(r))
 		return read_history(r);
 	if (rollout_redeploys(r) || (r->request->capture && !r->base))
@@ -106,6 +107,43 @@ static uint64_t find_release(struct rollout *r, int64_t revision)
 		release = consider(r, &own, revision, release);
 	}
 	return release;
+}
+
+static enum phase_result read_release(struct rollout *r, uint64_t release)
+{
+	read_clear(&r->read);
+	r->read.state = RPC_WAITING;
+	r->ops->read_at(&r->read, STREAM_MANIFESTS, release);
+	return PHASE_WAIT;
+}
+
+/* Reads the release of the first of these revisions, which names earlier ones. */
+static enum phase_result search_before(struct rollout *r, const struct head_revision *earlier,
+				       size_t count, int64_t to)
+{
+	if (!count || !earlier->release || earlier->revision < to ||
+	    (r->oldest_known && earlier->revision >= r->oldest_known))
+		return not_found(r, to);
+	r->oldest_known = earlier->revision;
+	return read_release(r, (uint64_t)earlier->release);
+}
+
+static enum phase_result search_release(struct rollout *r, int64_t to)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+	uint64_t found = 0;
+
+	if (r->read.n_entries)
+		codec_parse(&release_schema, r->read.entries[0].text, r->read.entries[0].size,
+			    CODEC_PARTIAL, (void **)&release, NULL);
+	if (!release_is_of(release, r->ns, r->oldest_known))
+		return not_found(r, to);
+	for (size_t i = 0; i < release->n_earlier; i++)
+		found = consider(r, &release->earlier[i], to, found);
+	if (!found)
+		return search_before(r, release->earlier, release->n_earlier, to);
+	r->oldest_known = 0;
+	return read_release(r, found);
 }
 
 /* Returns the epoch of the first entry that names the release or a later one. That may be too late
@@ -187,15 +225,16 @@ enum phase_result phase_load_poll(struct rollout *r)
 		read_clear(&r->read);
 		return phase_load_start(r);
 	}
+	if (r->oldest_known)
+		return search_release(r, to);
 	if (r->read.n_entries &&
 	    !subject_match(SUBJECT_NAMESPACE, r->read.entries[0].subject, NULL, NULL))
 		return take_release(r, to);
 	release = find_release(r, to);
+	if (!release && r->read.n_entries)
+		return search_before(r, r->base->earlier, r->base->n_earlier, to);
 	if (!release)
 		return not_found(r, to);
 	r->release_epoch = find_epoch(r, (int64_t)release);
-	read_clear(&r->read);
-	r->read.state = RPC_WAITING;
-	r->ops->read_at(&r->read, STREAM_MANIFESTS, release);
-	return PHASE_WAIT;
+	return read_release(r, release);
 }

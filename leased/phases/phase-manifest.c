@@ -71,7 +71,13 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 		.at = now,
 		.nonce = nonce,
 	};
+	_cleanup_(head_freep) struct head *next = codec_new(&head_schema);
 
+	next->revision = release.revision;
+	if (r->head)
+		head_remember(next, r->head);
+	release.earlier = next->earlier;
+	release.n_earlier = next->n_earlier;
 	digests_of(r, &digests);
 	release.digests = digests;
 	release.hash = hash = release_hash(r->manifest, &digests);

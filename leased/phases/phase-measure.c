@@ -145,12 +145,14 @@ static void warn_of_refresh(struct rollout *r, const struct move_survey *surveys
 {
 	for (size_t i = 0; i < r->n_moves; i++) {
 		const int64_t room = move_room(&surveys[i]);
-		int64_t needed = move_needed(surveys, r->n_moves, &surveys[i]);
+		const int64_t refresh = move_needed(surveys, r->n_moves, &surveys[i]);
+		int64_t needed = refresh;
 
 		for (size_t j = 0; j < r->n_moves; j++)
 			if (surveys[j].driver == surveys[i].driver && !move_refreshes(&surveys[j]))
 				needed += r->moves[j]->evidence->bytes;
-		if (room >= 0 && room < needed)
+		if (room >= 0 && !room_permits_refresh(room - (needed - refresh), refresh,
+						       move_disk_bytes(&surveys[i])))
 			rollout_note(r,
 				     "warning: machine %s has room for the standby of volume %s, "
 				     "but not for a refresh, which needs a second copy; free space "
@@ -167,11 +169,14 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 	for (size_t i = 0; i < r->n_moves; i++) {
 		_cleanup_free_ char *warning = move_unverified(&surveys[i]);
 		_cleanup_(strv_freep) char **notes = move_notes(&surveys[i]);
+		_cleanup_free_ char *little_room = move_room_warning(surveys, r->n_moves, i);
 
 		for (char **note = notes; note && *note; note++)
 			rollout_note(r, "%s", *note);
 		if (warning)
 			rollout_note(r, "warning: %s", warning);
+		if (little_room)
+			rollout_note(r, "warning: %s", little_room);
 		if (surveys[i].standby && captures_kind(r) == CAPTURE_EXPORT)
 			rollout_note(r,
 				     "the backup refreshes and reads the standby of volume %s on "
@@ -199,6 +204,10 @@ static enum phase_result check(struct rollout *r)
 		    !streq(move->survey.from, move->survey.to))
 			move->survey.driver = (int)move_site_driver(
 				(enum volume_driver)move->survey.driver, move->survey.target);
+		if (captures_kind(r) == CAPTURE_STANDBY)
+			move->survey.claim = CLAIM_SPARE;
+		else if (room_claim_of(r->request->verb) == CLAIM_RECOVERY)
+			move->survey.claim = CLAIM_RECOVERY;
 		move_take_peers(&move->survey, move->peers.answer, r->self);
 		surveys[i] = move->survey;
 	}
@@ -209,6 +218,7 @@ static enum phase_result check(struct rollout *r)
 	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++) {
 		surveys[i].max_pause = r->freeze_usec;
 		r->moves[i]->fits = move_fits_beside(surveys, r->n_moves, &surveys[i]);
+		r->moves[i]->needed_bytes = move_new_bytes(surveys, r->n_moves, &surveys[i]);
 		r->moves[i]->survey.in_place = surveys[i].in_place;
 		result = take(r, i);
 	}

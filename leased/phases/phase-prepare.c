@@ -5,6 +5,7 @@
 #include "leased/phases/phases.h"
 
 #include "lib/model/rules/mounts.h"
+#include "lib/model/rules/room.h"
 
 /* Tests the planned action, not the current one, so that the result does not change when this phase
  * decides to keep the slot's instance. */
@@ -161,6 +162,7 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
 		.source = source->seen,
 		.name = source->digest ? c->service->image : NULL,
+		.claim = (int)room_claim_of(r->request->verb),
 	};
 	struct sealed login;
 
@@ -316,6 +318,8 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 				     "%s, but that revision ran %s",
 				     c->service->name, c->slot->machine, c->service->image,
 				     prepared->digest ? prepared->digest : "(unknown)", pinned);
+	if (prepared->warning)
+		rollout_note(r, "warning: %s", prepared->warning);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		if (!same_image(c, r->candidates[i]))
 			continue;

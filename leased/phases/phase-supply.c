@@ -30,7 +30,8 @@ static void ask(struct rollout *r, struct participant *p, const struct plan_imag
 					 .digest = image->digest,
 					 .from = image->machine,
 					 .source = image->source,
-					 .name = name };
+					 .name = name,
+.claim = CLAIM_SPARE };
 
 	if (!rpc_is_due(&p->rpc, r->now_usec, p->repoll))
 		return;

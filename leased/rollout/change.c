@@ -325,7 +325,7 @@ static void choose_in_place(struct rollout *r, const struct volume_listed *liste
 	const struct volume_copy *copy = change_snapshot(r);
 
 	if (!copy || copy->capture->kind == CAPTURE_EXPORT || listed->free_bytes < 0 ||
-	    listed->free_bytes >= move_with_margin(MAX2(copy->bytes, (int64_t)0)))
+	    listed->free_bytes >= room_for_copy(MAX2(copy->bytes, (int64_t)0)))
 		return;
 	r->adopts_in_place = true;
 	r->adopted_driver = copy->driver;

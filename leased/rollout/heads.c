@@ -441,6 +441,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head_take_routes(head, rollout->manifest);
 	add_volumes(rollout, head);
 	add_hostnames(rollout, head);
+	head->down = head_is_empty(head) && !request->for_good;
 	head->lineage = lineage_next(rollout, now);
 	add_origin(rollout, head);
 	add_restoration(rollout, head);

@@ -22,6 +22,7 @@ static struct plan_request request_for(const struct rollout *r, uint64_t head)
 		.pull = r->request->pull,
 		.failover = r->request->failover,
 		.takeover = r->request->takeover,
+		.for_good = r->request->for_good,
 		.relocation = r->request->relocation,
 		.fills = lineage ? lineage->volumes : r->request->fills,
 		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,

@@ -321,8 +321,10 @@ struct rollout {
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
 	char *release_branch;	   /* of the revision to roll back to, as from head_branch() */
-	int64_t release_epoch;	   /* rollback: of the deploy that has stored the release */
-	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
+	int64_t oldest_known;	 /* rollback: a revision whose release is read for earlier ones; 0:
+				    none */
+	int64_t release_epoch;	 /* rollback: of the deploy that has stored the release */
+	struct secret **secrets; /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
 	struct deploy *record; /* the current status record */
 	uint64_t now_usec;     /* time of the current poll (boot-time clock) */

@@ -150,6 +150,7 @@ void check_disk_room(struct problem_list *list, const char *label, const char *p
 			      "the disk used by %s %s (%s)%s", label, disk_texts[state], path,
 			      figures);
 	problem->advisory = !disk_is_full(state);
+	problem->severity = disk_is_full(state);
 	if (!problem->device)
 		problem->device = disk_device(path);
 }

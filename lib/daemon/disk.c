@@ -9,12 +9,12 @@
 
 #include "lib/base/file.h"
 #include "lib/base/str.h"
+#include "lib/model/rules/room.h"
 
 #define PERCENT 100
 #define FULL_BYTES (4ull << 20) /* a full disk has less than this, and at most 1 %, free */
 #define FULL_PERCENT 99
 #define FILLING_PERCENT 90
-#define AMPLE_BYTES (20ull << 30)     /* a disk with this much free space is no problem */
 #define BYTES_PER_INODE (16ull << 10) /* the default of ext4 */
 
 /* Columns of /proc/self/mountinfo. */
@@ -35,17 +35,26 @@ int disk_read(const char *path, struct disk *ret)
 	return 0;
 }
 
+int64_t disk_size(const struct disk *disk)
+{
+	return (int64_t)(disk->used_bytes + disk->free_bytes);
+}
+
+int64_t disk_room(const struct disk *disk, enum room_claim claim)
+{
+	return (int64_t)disk->free_bytes - room_reserve(claim, disk_size(disk));
+}
+
+int64_t disk_room_at(const char *path, enum room_claim claim)
+{
+	struct disk disk = { 0 };
+
+	return path && disk_read(path, &disk) == 0 ? disk_room(&disk, claim) : INT64_MAX;
+}
+
 unsigned disk_percent(uint64_t used, uint64_t available)
 {
 	return used ? (unsigned)((double)used * PERCENT / ((double)used + (double)available)) : 0;
-}
-
-static uint64_t ample_bytes(void)
-{
-	const char *text = getenv("PLOYZ_DISK_AMPLE");
-	uint64_t bytes = 0;
-
-	return text && size_parse(text, &bytes) == 0 ? bytes : AMPLE_BYTES;
 }
 
 enum disk_state disk_judge(const struct disk *disk)
@@ -56,10 +65,10 @@ enum disk_state disk_judge(const struct disk *disk)
 		return DISK_NO_BYTES;
 	if (disk->used_inodes && !disk->free_inodes)
 		return DISK_NO_INODES;
-	if (percent >= FILLING_PERCENT && disk->free_bytes < ample_bytes())
+	if (percent >= FILLING_PERCENT && disk->free_bytes < room_ample_bytes())
 		return DISK_FEW_BYTES;
 	if (disk_percent(disk->used_inodes, disk->free_inodes) >= FILLING_PERCENT &&
-	    disk->free_inodes < ample_bytes() / BYTES_PER_INODE)
+	    disk->free_inodes < room_ample_bytes() / BYTES_PER_INODE)
 		return DISK_FEW_INODES;
 	return DISK_GOOD;
 }

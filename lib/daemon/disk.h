@@ -3,6 +3,7 @@
 #define PLOYZ_DISK_H
 
 #include "lib/base/mem.h"
+#include "lib/model/rules/room.h"
 
 /* The blocks that are reserved for root count as neither used nor free, as in df(1). */
 struct disk {
@@ -13,6 +14,11 @@ enum disk_state { DISK_GOOD, DISK_FEW_INODES, DISK_FEW_BYTES, DISK_NO_INODES, DI
 
 /* Returns 0 or a negative errno. */
 int disk_read(const char *path, struct disk *ret);
+int64_t disk_size(const struct disk *disk);
+/* Returns the bytes that work with this claim may take; negative: it has taken too many. */
+int64_t disk_room(const struct disk *disk, enum room_claim claim);
+/* The same for the disk of a path, or INT64_MAX if that is NULL or cannot be read. */
+int64_t disk_room_at(const char *path, enum room_claim claim);
 enum disk_state disk_judge(const struct disk *disk);
 static inline bool disk_is_full(enum disk_state state)
 {

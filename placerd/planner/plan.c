@@ -132,7 +132,7 @@ static void find_changes(struct planning *planning)
 	bool committed = input->head && input->head->revision > 0;
 
 	if (committed)
-		plan->changes = !planning->same_manifest;
+		plan->changes = !planning->same_manifest || (input->for_good && input->head->down);
 	else
 		plan->changes = input->manifest->n_services || input->manifest->n_volumes ||
 				input->manifest->grants.count;

@@ -33,6 +33,7 @@ struct plan_input {
 	uint64_t sequence;		/* sequence of the last commit, or 0 */
 	const struct manifest *before;	/* committed manifest; NULL if not in the store */
 	const struct policy *policy;	/* the namespace's policy; NULL for the defaults */
+	bool for_good; /* as in struct plan_request */
 	const struct namespace_view *others;
 	size_t n_others;
 	const struct machine_view *machines; /* members that take part in deploys */

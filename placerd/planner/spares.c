@@ -1,11 +1,11 @@
 /* Spares (pure): plans the copies that put each image without a registry on two machines. */
 #include "placerd/planner/planner.h"
+#include "lib/model/rules/room.h"
 
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/spare.h"
 
 #define TARGETS_MAX 3		     /* machines that are tried for one copy */
-#define RESERVE_BYTES (512ull << 20) /* agentd keeps this much of the disk free */
 
 /* A machine that stays in service. */
 struct location {
@@ -48,7 +48,8 @@ static bool can_take(const struct placing *placing, const struct host *host)
 {
 	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
 	const struct probe *probe = host->view->probe;
-	const uint64_t room = probe->disk_free - MIN2(probe->disk_free, RESERVE_BYTES);
+	const uint64_t reserve = (uint64_t)room_reserve(CLAIM_SPARE, (int64_t)probe->disk);
+	const uint64_t room = probe->disk_free - MIN2(probe->disk_free, reserve);
 
 	return arch_runs(probe->arch, seen->arch ?: placing->source->view->probe->arch) &&
 	       (!probe->disk || room / 2 > (uint64_t)seen->bytes);

@@ -176,12 +176,13 @@ bool protection_needs_sizes(const struct recovery_input *input, const struct mac
 
 	if (!machine->copies->n_copies || room < 0)
 		return false;
-	if (!request->protection && least_room(&input->cluster) < move_with_margin(used))
+	if (!request->protection && least_room(&input->cluster) < room_for_copy(used))
 		return true;
 	if (!request->offsite)
 		return false;
 	if (llabs(room - engine_room) > room / 100)
 		return true;
-	return room - move_with_margin(used) <
+	return room - room_for_copy(used) -
+		       room_reserve(CLAIM_ORDINARY, machine->copies->disk_bytes) <
 	       (request->protection ? 0 : saved_bytes(request->offsite));
 }

@@ -352,10 +352,16 @@ struct snapshot_tap {
 	void (*take)(const struct stream_entry *entry, void *target);
 	void *target;
 	bool quiet; /* entries that cannot be decoded are not reported; `take` may then be NULL */
+	/* Read only these namespaces, and no claims or policies; NULL: read everything. */
+	char *const *namespaces;
 };
 /* Like snapshot_read_within(). `tap` gets each entry of the store, but none of the mirrors. */
 int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snapshot_tap *tap,
 			 struct snapshot **ret, struct failure *failure);
+/* Adds the namespace's head if it is empty, for a snapshot that was read by names. Pointers to the
+ * items of `heads` become invalid. Returns like await_answer(). */
+int snapshot_add_removed(struct ployzctl *ctl, struct snapshot *snapshot, const char *ns,
+			 struct failure *failure);
 /* Like snapshot_read(), but waits only `usec` for the store. */
 int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
 			 struct failure *failure);

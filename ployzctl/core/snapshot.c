@@ -181,13 +181,39 @@ static bool lacks_facts(const struct snapshot *snapshot)
 	return false;
 }
 
+/* Returns the filters for these kinds of subject, and for each namespace that of `named`, whose
+ * last placeholder is the namespace; or NULL for all subjects. The caller owns the list. */
+static char **filters_of(const struct snapshot_tap *tap, const enum subject_id *kinds, size_t count,
+			 enum subject_id named)
+{
+	char **filters = NULL;
+
+	if (!tap || !tap->namespaces)
+		return NULL;
+	for (size_t i = 0; i < count; i++)
+		strv_push(&filters, subject_filter(kinds[i]));
+	for (char *const *ns = tap->namespaces; *ns; ns++)
+		strv_push(&filters, named == SUBJECT_INSTANCES ? subject_make(named, "*", *ns)
+							       : subject_make(named, *ns, NULL));
+	return filters;
+}
+
 /* `usec` limits the wait for the first answer of the store. */
 static int read_streams(struct ployzctl *ctl, struct snapshot_reading *reading, uint64_t usec,
 			struct failure *failure)
 {
+	static const enum subject_id intent_kinds[] = { SUBJECT_MEMBER,	  SUBJECT_OPERATOR,
+							SUBJECT_SCHEDULE, SUBJECT_ALERT,
+							SUBJECT_TRUST,	  SUBJECT_REGION };
+	static const enum subject_id fact_kinds[] = { SUBJECT_MACHINE_FACTS };
+	_cleanup_(strv_freep) char **intent_filters =
+		filters_of(reading->tap, intent_kinds, ARRAY_SIZE(intent_kinds), SUBJECT_NAMESPACE);
+	_cleanup_(strv_freep) char **fact_filters =
+		filters_of(reading->tap, fact_kinds, ARRAY_SIZE(fact_kinds), SUBJECT_INSTANCES);
 	struct snapshot *snapshot = reading->snapshot;
 	struct stream_scan intent = { .domain = snapshot_domain(ctl, snapshot),
 				      .stream = STREAM_INTENT,
+				      .filters = (const char *const *)intent_filters,
 				      .from = STREAM_FROM_LAST_PER_SUBJECT,
 				      .take = take_entry,
 				      .target = reading };
@@ -198,6 +224,7 @@ static int read_streams(struct ployzctl *ctl, struct snapshot_reading *reading, 
 	int r = 0;
 
 	facts.stream = STREAM_FACTS;
+	facts.filters = (const char *const *)fact_filters;
 	if (!reading->in_order) {
 		second = scanning_new(ctl, &facts);
 		r = await_stream(ctl, STREAM_INTENT, usec, &seen, failure);
@@ -244,6 +271,26 @@ int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snaps
 	for (char **error = snapshot->errors; !(tap && tap->quiet) && error && *error; error++)
 		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
 	*ret = steal(snapshot);
+	return 0;
+}
+
+int snapshot_add_removed(struct ployzctl *ctl, struct snapshot *snapshot, const char *ns,
+			 struct failure *failure)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
+	const int r =
+		snapshot_head(snapshot, ns) ? 0 : await_raw_entry(ctl, &query, &entry, failure);
+
+	if (entry)
+		head = snapshot_decode(&head_schema, entry, &snapshot->errors);
+	if (!head || !head_is_empty(head) || head->open)
+		return r;
+	*array_add(snapshot->heads, snapshot->n_heads) =
+		(struct snapshot_head){ steal(head), entry->sequence, entry->time_usec };
+	qsort(snapshot->heads, snapshot->n_heads, sizeof(*snapshot->heads), compare_heads);
 	return 0;
 }
 

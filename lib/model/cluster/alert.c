@@ -73,6 +73,7 @@ static const struct codec_field alert_problem_fields[] = {
 	FLAG(struct alert_problem, unshared, "only in a machine's copy: the store lacks a change"),
 	FIELD(struct alert_problem, owed, CODEC_STRV,
 	      .note = "the alerts that lack the last announcement"),
+	NUMBER(struct alert_problem, severity, "the highest one that was announced"),
 	NUMBER(struct alert_problem, wait_ms, "until it has lasted long enough"),
 	NUMBER(struct alert_problem, hold_ms, "until it may be announced again"),
 	NUMBER(struct alert_problem, repeat_ms, "until the reminder"),

@@ -62,6 +62,7 @@ struct alert_problem {
 	bool cause_ended;  /* the open problem keeps its former cause until `wait_ms` is over */
 	bool unshared;	   /* `open` or `owed` has changed since the store was written */
 	char **owed;	   /* the alerts that have not received the value of `open` */
+	int64_t severity;  /* the highest one that was announced since the problem has begun */
 	int64_t wait_ms;   /* until it has lasted long enough */
 	int64_t hold_ms;   /* until it may be announced again */
 	int64_t repeat_ms; /* until the reminder, or until an undelivered end is dropped */

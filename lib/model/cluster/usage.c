@@ -67,7 +67,9 @@ static const struct codec_field stored_image_fields[] = {
 	MEASURED(struct stored_image, idle_s,
 		 "since agentd fetched, copied or started it; absent: never"),
 	FIELD(struct stored_image, used, CODEC_BOOL,
-	      .note = "by a container, or as the base of another image"),
+	      .note = "by a container or an open deploy, or as the base of another image"),
+	FIELD(struct stored_image, brought, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "agentd deletes it when it is old"),
 	FIELD_END,
 };
 const struct codec_schema stored_image_schema = SCHEMA(stored_image);
@@ -77,6 +79,15 @@ static const struct codec_field stored_images_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema stored_images_schema = SCHEMA(stored_images);
+
+static const struct codec_field image_needs_fields[] = {
+	FIELD(struct image_needs, current, CODEC_STRV,
+	      .note = "the ids and names in the committed revisions"),
+	FIELD(struct image_needs, earlier, CODEC_STRV,
+	      .note = "those that rollbacks, snapshots and standbys need"),
+	FIELD_END,
+};
+const struct codec_schema image_needs_schema = SCHEMA(image_needs);
 
 static const struct codec_field image_ref_fields[] = {
 	FIELD(struct image_ref, id, CODEC_STRING, .flags = CODEC_REQUIRED,

@@ -25,6 +25,11 @@ static const struct codec_field agent_unlock_fields[] = { COMMAND_FIELDS(struct 
 							  FIELD_END };
 const struct codec_schema agent_unlock_schema = SCHEMA(agent_unlock);
 
+const char *const room_claim_names[] = { "ordinary", "spare", "recovery", NULL };
+#define CLAIM_FIELD(type) \
+	FIELD(type, claim, CODEC_ENUM, .flags = CODEC_OMIT, .names = room_claim_names, \
+	      .note = "decides how much of the disk stays free")
+
 static const struct codec_field agent_prepare_fields[] = {
 	COMMAND_FIELDS(struct agent_prepare),
 	FIELD(struct agent_prepare, image, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -44,6 +49,7 @@ static const struct codec_field agent_prepare_fields[] = {
 	      .note = "the service's image, if `digest` is set"),
 	FIELD(struct agent_prepare, committed, CODEC_STRING,
 	      .note = "id to answer with if the name still means that image"),
+	CLAIM_FIELD(struct agent_prepare),
 	FIELD_END,
 };
 const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
@@ -59,6 +65,7 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct agent_prepared, seen, CODEC_POINTER, .schema = &image_seen_schema,
 	      .note = "the image as this machine has it"),
+	FIELD(struct agent_prepared, warning, CODEC_STRING, .note = "about the room that is left"),
 	FIELD_END,
 };
 const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared);
@@ -84,6 +91,7 @@ const struct codec_schema image_copy_schema = SCHEMA(image_copy);
 static const struct codec_field image_offer_fields[] = {
 	FIELD(struct image_offer, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "image id"),
+	CLAIM_FIELD(struct image_offer),
 	FIELD_END,
 };
 const struct codec_schema image_offer_schema = SCHEMA(image_offer);

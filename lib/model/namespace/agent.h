@@ -43,6 +43,14 @@ struct agent_locked {		    /* answer to agentd.lock */
 struct agent_unlock {
 	struct agent_command command;
 };
+/* How much of a disk a piece of work may take; see lib/model/rules/room.h. */
+enum room_claim {
+	CLAIM_ORDINARY, /* pulls, uploads, moves, takeovers, snapshots and backups */
+	CLAIM_SPARE,	/* standbys, branches and spare images */
+	CLAIM_RECOVERY, /* recoveries, heals and rollbacks */
+};
+extern const char *const room_claim_names[];
+
 /* agentd.prepare: fetches the image; a repeated request returns the progress. */
 struct agent_prepare {
 	struct agent_command command;
@@ -56,6 +64,7 @@ struct agent_prepare {
 	struct image_seen *source; /* the required image as `from` has it, or NULL */
 	char *name;		   /* the service's image, if `digest` is set; otherwise NULL */
 	char *committed;	   /* the id to answer with if the name still means that image */
+	int claim; /* enum room_claim */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
 extern const char *const prepared_state_names[];
@@ -68,6 +77,7 @@ struct agent_prepared {
 	int64_t done_bytes;
 	int64_t total_bytes;
 	struct image_seen *seen; /* the image as this machine has it, once it is ready */
+	char *warning; /* about the room that the image has left, or NULL */
 };
 /* agentd.image.copy: copies an image from another machine unless the image is already present. A
  * repeated request returns the progress as a struct agent_prepared. */
@@ -83,6 +93,7 @@ struct image_copy {
  * the export is ready, and after each broken connection. */
 struct image_offer {
 	char *digest; /* image id */
+	int claim; /* enum room_claim */
 };
 struct image_blob { /* the configuration of an image, or the archive of one layer */
 	char *digest;

@@ -100,6 +100,7 @@ struct deploy {
 	int64_t revision;  /* revision that the deploy committed; 0: none */
 	int64_t sequence;  /* sequence of the commit in the log; 0: none */
 	bool changed;	   /* the deploy committed a revision */
+	bool refresh;	   /* it only makes standbys */
 	int64_t opened;	   /* sequence of the log entry that opened the deploy; 0: none */
 	struct left *left; /* in cleanup_pending: instances not yet removed */
 	size_t n_left;
@@ -182,6 +183,7 @@ struct deploy_request {
 	bool restart_followers;	 /* an older client restarts them itself */
 	struct pairs hostnames;	 /* recover: as in the head of the backup */
 	char **pull;		 /* as in struct plan_request */
+	bool for_good;		 /* a removal: the namespace needs no images afterwards */
 	bool no_port_check;	 /* a new instance need not answer as the old one does */
 	uint64_t max_pause;	 /* replaces that of the volumes; 0: it does not */
 	struct failover_terms *failover; /* failover only */

@@ -237,6 +237,8 @@ static const struct codec_field head_fields[] = {
 	      .note = "for each of them, the sequence before which a resumption does not count"),
 	FIELD(struct head, note_hashes, CODEC_STRING,
 	      .note = "hashes of the notes that ployzctl has printed about the Compose files"),
+	FIELD(struct head, down, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it is empty, and keeps its images for a rollback"),
 	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
 		   .note = "10 revisions before this one, for a rollback"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,

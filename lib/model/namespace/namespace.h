@@ -165,6 +165,8 @@ struct head {
 	int64_t first_revision;
 	/* Set by a rollback to a revision of a removed branch: the deploy that made that branch. */
 	char *former_branch;
+	/* It is empty after `ns rm` without --volumes, and keeps its images for a rollback. */
+	bool down;
 	char *restored;	  /* the id of the last off-site backup that was restored; otherwise NULL */
 	char **held_jobs; /* the jobs of a restored namespace, which begin paused */
 	struct pairs

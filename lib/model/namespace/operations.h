@@ -36,6 +36,9 @@ enum trait {
 	TRAIT_ONLY_VOLUMES = 1 << 15, /* changes their records, and nothing else */
 	TRAIT_ADOPTS = 1 << 16,	      /* records one for data that no deploy has created */
 	TRAIT_IMPORTS = 1 << 17,      /* gets that data from the client */
+
+	/* It brings back what has run before, so it may use all the room of a disk. */
+	TRAIT_REPAIRS = 1 << 18,
 };
 
 /* When a service with a new instance runs its pre_deploy command. */

@@ -379,6 +379,8 @@ static const struct codec_field plan_request_fields[] = {
 	DERIVED_NAMES_FIELD(struct plan_request),
 	FIELD(struct plan_request, deploy, CODEC_NAME,
 	      .note = "deploy that requests the plan; absent for a preview"),
+	FIELD(struct plan_request, for_good, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "as in a deploy's request"),
 	FIELD(struct plan_request, head, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
 	      .note = "the plan must be based on a namespace entry with at least this sequence"),
 	FIELD(struct plan_request, digests, CODEC_PAIRS,

@@ -3,6 +3,7 @@
 #define PLOYZ_MODEL_RELEASE_H
 
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/namespace/namespace.h"
 
 /* ployz.v1.manifest.<ns>: a release is written before the head that refers to it is committed. */
 struct release {
@@ -13,6 +14,10 @@ struct release {
 	char *hash; /* release_hash */
 	struct manifest *manifest;
 	struct pairs digests; /* service → image id */
+	/* The last revisions before it. The log may drop their entries, and a head names only
+	 * HEAD_EARLIER_MAX, so older ones are found from release to release. */
+	struct head_revision *earlier; /* oldest first */
+	size_t n_earlier;
 	char *at;	      /* RFC 3339 */
 	char *nonce;	      /* identifies this write */
 };

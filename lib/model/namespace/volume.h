@@ -126,7 +126,9 @@ struct volume_listed {
 	bool continues; /* it takes `exported`, `max_pause` and `offsite` in an order */
 	int64_t free_bytes;	  /* space for new volumes; -1: unknown */
 	int64_t superseded_bytes; /* the part of it that superseded standbys must give up first */
-	int64_t pool_bytes;	  /* the same for the driver btrfs; -1: see `pool_problem` */
+	int64_t disk_bytes; /* the size of that disk; 0: not known */
+	int64_t pool_bytes;	  /* free space for the driver btrfs; -1: see `pool_problem` */
+	int64_t pool_disk_bytes; /* the size of the pool; 0: not known */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
 	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
 	char *hint;	    /* next step for `problem` */
@@ -152,6 +154,7 @@ struct volume_order {
 	bool disposable;    /* a failed deploy removes it even if a container has run on it */
 	bool resumable;	    /* for receive: see struct volume_copy; for abort: such a copy stays */
 	bool fits;	    /* it has room beside the machine's superseded standbys */
+	int64_t needed_bytes; /* the room that it takes, for which old images are deleted */
 	bool exported;	    /* for keep: the standby is about to be exported */
 	bool offsite;	    /* for guard: the capture also leaves the mark of a backup */
 	uint64_t max_pause; /* for freeze: µs; 0: FREEZE_USEC */
@@ -200,6 +203,7 @@ struct volume_step {
 	int state;	       /* enum step_state */
 	char *reason;	       /* set in VOLUME_STEP_FAILED */
 	char *hint;	       /* next step for `reason`, or NULL */
+	char *warning; /* adopt: about the room that is left, or NULL */
 	struct ticket *ticket; /* receive: set in VOLUME_STEP_DONE */
 	int64_t done_bytes;    /* send, adopt: bytes sent so far */
 	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */

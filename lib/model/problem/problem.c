@@ -40,6 +40,8 @@ static const struct codec_field problem_fields[] = {
 	      .note = "the next step is a command or a log on the machine concerned"),
 	FIELD(struct problem, generic, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the next step only refers to ployzctl status"),
+	FIELD(struct problem, severity, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "rises when the problem becomes worse"),
 	FIELD(struct problem, device, CODEC_STRING, .note = "the file system of a disk"),
 	FIELD(struct problem, cause, CODEC_POINTER, .schema = &problem_cause_schema,
 	      .note = "the problem from which it follows"),
@@ -195,6 +197,7 @@ struct problem *problem_pass_on(struct problem_list *list, const struct problem 
 		problem->daemon = valid_line(daemon);
 		problem->device = valid_line(found->device);
 		problem->advisory = found->advisory && found->device;
+		problem->severity = found->severity;
 	}
 	problem_date(problem, found->since);
 	return problem;

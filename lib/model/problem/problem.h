@@ -67,9 +67,10 @@ struct problem {
 	char *daemon;
 	char *device;		     /* of a disk: identifies its file system on that machine */
 	struct problem_cause *cause; /* the problem from which this one follows, or NULL */
-	bool local;		     /* as in struct next_step */
-	bool generic;		     /* likewise */
-	bool log;		     /* log when the problem appears and clears; not encoded */
+	int64_t severity; /* rises when the problem becomes worse, which is announced again */
+	bool local;	  /* as in struct next_step */
+	bool generic;	  /* likewise */
+	bool log;	  /* log when the problem appears and clears; not encoded */
 };
 
 struct problem_list {

@@ -49,7 +49,7 @@ static void put_room(struct strbuf *text, const struct ranked_copy *choice)
 			      choice->machine->member->id);
 		return;
 	}
-	size = size_human((uint64_t)move_with_margin(copy->bytes));
+	size = size_human((uint64_t)room_for_copy(copy->bytes));
 	strbuf_printf(text, ", make room for %s on machine %s", size, choice->machine->member->id);
 }
 

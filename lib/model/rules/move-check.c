@@ -7,10 +7,6 @@
 #include "lib/base/str.h"
 #include "lib/model/rules/ancestry.h"
 
-/* A target needs this much space beyond the volumes, and a twentieth of their size, because they
- * grow during the copy and file systems differ. */
-#define SPARE_BYTES (64ll << 20)
-#define SPARE_DIVISOR 20
 /* With more files, linking each of them would freeze the writers for longer than a final pass. */
 #define REFLINK_FILES_MAX 10000
 /* A smaller volume is sent again so fast that a partial copy of it is of no use. */
@@ -30,6 +26,8 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 		.driver = volume->driver,
 	};
 
+	if (fill)
+		survey.claim = origin ? CLAIM_SPARE : CLAIM_RECOVERY;
 	if (volume->snapshot) {
 		struct move_survey snapshot = survey;
 
@@ -200,15 +198,16 @@ char *move_unverified(const struct move_survey *survey)
 		survey->ns, survey->volume, survey->source->verifies ? survey->to : survey->from);
 }
 
-int64_t move_with_margin(int64_t bytes)
-{
-	return bytes + bytes / SPARE_DIVISOR + SPARE_BYTES;
-}
-
 int64_t move_room(const struct move_survey *survey)
 {
 	return survey->driver == VOLUME_BTRFS ? survey->target->pool_bytes
 					      : survey->target->free_bytes;
+}
+
+int64_t move_disk_bytes(const struct move_survey *survey)
+{
+	return survey->driver == VOLUME_BTRFS ? survey->target->pool_disk_bytes
+					      : survey->target->disk_bytes;
 }
 
 static int refuse(const struct move_survey *survey, const char *machine, const char *reason,
@@ -285,22 +284,53 @@ static bool takes_space(const struct move_survey *survey)
 	return move_method(survey) == METHOD_RSYNC || move_method(survey) == METHOD_STREAM;
 }
 
+static bool takes_space_beside(const struct move_survey *other, const struct move_survey *survey)
+{
+	return streq(other->to, survey->to) && takes_space(other) &&
+	       (other->driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS);
+}
+
 int64_t move_needed(const struct move_survey *surveys, size_t count,
 		    const struct move_survey *survey)
 {
 	int64_t needed = 0;
 
 	for (size_t i = 0; i < count; i++)
-		if (streq(surveys[i].to, survey->to) && takes_space(&surveys[i]) &&
-		    (surveys[i].driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS))
+		if (takes_space_beside(&surveys[i], survey))
 			needed += MAX2(move_source(&surveys[i])->bytes - resumed_bytes(&surveys[i]),
 				       (int64_t)0);
-	return move_with_margin(needed);
+	return room_for_copy(needed);
+}
+
+int64_t move_reserve(const struct move_survey *surveys, size_t count,
+		     const struct move_survey *survey)
+{
+	if (!takes_space(survey) ||
+	    (move_refreshes(survey) &&
+	     room_permits_refresh(move_room(survey), move_needed(surveys, count, survey),
+				  move_disk_bytes(survey))))
+		return 0;
+	return room_reserve(survey->claim, move_disk_bytes(survey));
 }
 
 static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)
 {
-	return move_room(survey) < 0 || move_room(survey) >= move_needed(surveys, count, survey);
+	return move_room(survey) < 0 ||
+	       move_room(survey) >=
+		       move_needed(surveys, count, survey) + move_reserve(surveys, count, survey);
+}
+
+char *move_room_warning(const struct move_survey *surveys, size_t count, size_t index)
+{
+	const struct move_survey *survey = &surveys[index];
+
+	for (size_t i = 0; i < index; i++)
+		if (takes_space_beside(&surveys[i], survey))
+			return NULL;
+	if (!takes_space(survey) || move_room(survey) < 0 || move_refreshes(survey))
+		return NULL;
+	return room_warning(survey->to, move_room(survey) - move_needed(surveys, count, survey),
+			    move_disk_bytes(survey));
 }
 
 /* Returns the disk space of the superseded standby from which the copy continues. */
@@ -316,17 +346,24 @@ static int64_t reused_bytes(const struct move_survey *survey)
 	return bytes;
 }
 
+int64_t move_new_bytes(const struct move_survey *surveys, size_t count,
+		       const struct move_survey *survey)
+{
+	int64_t bytes = move_needed(surveys, count, survey);
+
+	for (size_t i = 0; i < count; i++)
+		if (streq(surveys[i].to, survey->to))
+			bytes -= reused_bytes(&surveys[i]);
+	return MAX2(bytes, (int64_t)0);
+}
+
 bool move_fits_beside(const struct move_survey *surveys, size_t count,
 		      const struct move_survey *survey)
 {
-	int64_t room = move_room(survey) - survey->target->superseded_bytes;
-
-	if (survey->driver == VOLUME_BTRFS)
-		return true;
-	for (size_t i = 0; i < count; i++)
-		if (streq(surveys[i].to, survey->to))
-			room += reused_bytes(&surveys[i]);
-	return move_room(survey) < 0 || room >= move_needed(surveys, count, survey);
+	return survey->driver == VOLUME_BTRFS || move_room(survey) < 0 ||
+	       move_room(survey) - survey->target->superseded_bytes >=
+		       move_new_bytes(surveys, count, survey) +
+			       move_reserve(surveys, count, survey);
 }
 
 bool move_refreshes(const struct move_survey *survey)
@@ -341,12 +378,16 @@ bool move_refreshes(const struct move_survey *survey)
 	return false;
 }
 
-static int refuse_space(const struct move_survey *survey, int64_t needed, struct failure *failure)
+static int refuse_space(const struct move_survey *survey, int64_t needed, int64_t reserve,
+			struct failure *failure)
 {
 	_cleanup_free_ char *needs = size_human((uint64_t)needed);
 	_cleanup_free_ char *has = size_human((uint64_t)move_room(survey));
+	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
+	_cleanup_free_ char *beside = xasprintf(", of which %s must stay free", kept);
 	_cleanup_free_ char *reason =
-		xasprintf("%s of disk space is free, but the %s needs %s", has,
+		xasprintf("%s of disk space is free%s, but the %s needs %s", has,
+			  move_room(survey) >= needed ? beside : "",
 			  survey->role == ROLE_MOVE ? "move" : "copy", needs);
 
 	if (move_refreshes(survey))
@@ -380,7 +421,7 @@ int move_check(struct move_survey *surveys, size_t count, struct failure *failur
 	for (size_t i = 0; r == 0 && i < count; i++)
 		if (!surveys[i].in_place && !fits(surveys, count, &surveys[i]))
 			r = refuse_space(&surveys[i], move_needed(surveys, count, &surveys[i]),
-					 failure);
+					 move_reserve(surveys, count, &surveys[i]), failure);
 	return r;
 }
 

@@ -4,6 +4,7 @@
 
 #include "lib/model/cluster/mesh.h"
 #include "lib/model/namespace/volume.h"
+#include "lib/model/rules/room.h"
 
 #define FREEZE_USEC (30 * 1000000ull) /* the limit of a freeze without `max_pause` */
 
@@ -24,6 +25,7 @@ enum move_method {
 /* One copy that a plan makes, with the answers to agentd.volume.list; all fields are borrowed. */
 struct move_survey {
 	enum move_role role;
+	enum room_claim claim;
 	const char *ns;	   /* of the source */
 	const char *to_ns; /* of the new copy */
 	const char *volume;
@@ -72,6 +74,15 @@ bool move_is_resumable(const struct move_survey *survey);
 /* Returns the bytes that the copies need where that of `survey` is created. */
 int64_t move_needed(const struct move_survey *surveys, size_t count,
 		    const struct move_survey *survey);
+/* Returns the bytes that must stay free beside them. */
+int64_t move_reserve(const struct move_survey *surveys, size_t count,
+		     const struct move_survey *survey);
+/* Returns those that they need beyond the superseded standbys from which they continue. */
+int64_t move_new_bytes(const struct move_survey *surveys, size_t count,
+		       const struct move_survey *survey);
+/* Returns a warning if the copies leave the disk nearly full, or NULL. Only the first copy on each
+ * disk has one. The caller frees it. */
+char *move_room_warning(const struct move_survey *surveys, size_t count, size_t index);
 /* Whether they have that room even if the superseded standbys of other volumes stay. */
 bool move_fits_beside(const struct move_survey *surveys, size_t count,
 		      const struct move_survey *survey);
@@ -96,9 +107,9 @@ void move_take_peers(struct move_survey *survey, const struct peer_list *peers,
 uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy);
 /* Returns a line with both estimates, or NULL if there is no pause. The caller frees it. */
 char *move_pause_text(const struct move_survey *surveys, size_t count);
-/* Returns the free space that copies of this size need. */
-int64_t move_with_margin(int64_t bytes);
 /* Returns the free space (-1: unknown) where the new copy is created. */
 int64_t move_room(const struct move_survey *survey);
+/* Returns the size of that disk, or 0. */
+int64_t move_disk_bytes(const struct move_survey *survey);
 
 #endif

@@ -62,7 +62,8 @@ static int largest_first(const void *a, const void *b)
 static int64_t room_left(struct choice *choice, const struct move_survey *survey)
 {
 	choice->placed[choice->n_placed] = *survey;
-	return move_room(survey) - move_needed(choice->placed, choice->n_placed + 1, survey);
+	return move_room(survey) - move_needed(choice->placed, choice->n_placed + 1, survey) -
+	       move_reserve(choice->placed, choice->n_placed + 1, survey);
 }
 
 /* Returns the snapshot on the machine that has the most room left, or lacks the least. */

@@ -199,7 +199,7 @@ static struct restore_placement_space need_on(const struct restore_placement_inp
 
 static bool has_room(int64_t room, int64_t need)
 {
-	return !need || room >= move_with_margin(need);
+	return !need || room >= room_for_copy(need);
 }
 
 static struct candidate candidate_of(const struct fitting *fitting, const struct group *group,
@@ -260,7 +260,7 @@ static int refuse_machine(const char *ns, const char *volume, const struct candi
 			  struct failure *failure)
 {
 	const struct volume_listed *listed = best->machine->listed;
-	_cleanup_free_ char *needed = size_human((uint64_t)move_with_margin(best->need.bytes));
+	_cleanup_free_ char *needed = size_human((uint64_t)room_for_copy(best->need.bytes));
 	_cleanup_free_ char *left = size_human((uint64_t)MAX2(best->room, (int64_t)0));
 
 	if (listed->problem)

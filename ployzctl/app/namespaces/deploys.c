@@ -10,11 +10,18 @@ static void print_errors(const struct records *records)
 
 /* --- ls */
 
-static void print_list(const struct records *records)
+static const struct config_row ls_rows[] = {
+	OPTION_VERBOSE("also list the refreshes of standbys that have succeeded"),
+	CONFIG_END,
+};
+const struct verb_options options_deploy_ls = { ls_rows, 0, NULL };
+
+static void print_list(const struct records *records, bool whole)
 {
 	static const char *const heading[] = { "DEPLOY", "NAMESPACE", "VERB", "PHASE", "REVISION",
 					       "WHO",	 "MACHINE",   "AGE",  "WHY",   NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
+	size_t omitted = 0;
 
 	table_init(&table, heading);
 	table.optional = "MACHINE,WHY,WHO,REVISION,VERB";
@@ -24,11 +31,18 @@ static void print_list(const struct records *records)
 		_cleanup_free_ char *revision =
 			record->revision ? xasprintf("%lld", (long long)record->revision) : NULL;
 
+		if (!whole && record->refresh && record->phase == DEPLOY_DONE) {
+			omitted++;
+			continue;
+		}
 		table_row(&table, record->deploy, record->ns, record->verb,
 			  deploy_phase_names[record->phase], revision, record->operator_,
 			  record->machine, age, terminal_literal(record->why));
 	}
 	table_print(&table);
+	if (omitted)
+		terminal_line(stdout, "-v also lists %zu refresh%s of standbys", omitted,
+			      omitted == 1 ? "" : "es");
 }
 
 int verb_deploy_ls(struct ployzctl *ctl, const struct command *command)
@@ -45,7 +59,7 @@ int verb_deploy_ls(struct ployzctl *ctl, const struct command *command)
 		return await_report(ctl, &failure);
 	print_errors(&records);
 	if (!ctl->options.json)
-		print_list(&records);
+		print_list(&records, ctl->options.verbose || !fit_is_screen(stdout));
 	for (size_t i = 0; ctl->options.json && i < records.count; i++)
 		session_json(&deploy_schema, records.items[i]);
 	return records.errors ? EXIT_NO : EXIT_DONE;

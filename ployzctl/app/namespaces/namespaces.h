@@ -27,6 +27,7 @@ int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
 
 /* --- deploys.c */
 
+extern const struct verb_options options_deploy_ls;
 int verb_deploy_ls(struct ployzctl *ctl, const struct command *command);
 int verb_deploy_show(struct ployzctl *ctl, const struct command *command);
 

@@ -221,6 +221,31 @@ static void add_revision(struct table *table, const struct ns_revision *item)
 		  services, slots, item->deploy, terminal_literal(head->why));
 }
 
+/* Prints the revisions as ranges, such as "3 to 7, 9". */
+static void print_lacking(const struct ns_history *history, enum revision_images images,
+			  const char *consequence)
+{
+	_cleanup_(strbuf_clear) struct strbuf ranges = STRBUF_INIT;
+	size_t count = 0;
+
+	for (size_t i = 0; i < history->count; i++) {
+		const bool continues = i > 0 && history->items[i - 1].images == images;
+
+		if (history->items[i].images != images)
+			continue;
+		if (!continues)
+			strbuf_printf(&ranges, "%s%lld", count ? ", " : "",
+				      (long long)history->items[i].number);
+		else if (i + 1 == history->count || history->items[i + 1].images != images)
+			strbuf_printf(&ranges, " to %lld", (long long)history->items[i].number);
+		count++;
+	}
+	if (count)
+		terminal_line(stderr, "no machine%s has the images of revision%s %s, so %s",
+			      history->silent ? " that answers" : "", count == 1 ? "" : "s",
+			      ranges.text, consequence);
+}
+
 static void print_history(const struct ns_history *history)
 {
 	static const char *const heading[] = { "REVISION", "SEQUENCE", "AT",	   "VERB",
@@ -244,6 +269,8 @@ static void print_history(const struct ns_history *history)
 			stderr,
 			"rollbacks end at revision %lld; earlier manifests are no longer kept",
 			(long long)history->dropped + 1);
+	print_lacking(history, IMAGES_GONE, "a rollback is not possible");
+	print_lacking(history, IMAGES_PULLED, "a rollback needs their registry");
 	if (failure_is_set(&history->oldest))
 		terminal_line(stderr, "ployzctl: cannot find the oldest manifest: %s; " NEXT_STATUS,
 			      history->oldest.message);

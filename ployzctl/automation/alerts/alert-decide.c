@@ -193,7 +193,8 @@ static bool take(struct alert_memory *memory, const struct problem *found, const
 							  ?: problem_kind_name(PROBLEM_UNKNOWN)),
 				  .object = bounded(found->object),
 				  .machine = bounded(found->machine),
-				  .daemon = bounded(found->daemon) };
+				  .daemon = bounded(found->daemon),
+				  .severity = found->severity };
 	entry = alert_memory_problem(memory, copy);
 	if (!entry && !has_room(memory, copy))
 		return false;
@@ -253,9 +254,15 @@ static void take_all(struct alert_memory *memory, const struct alert_findings *f
 
 /* --- the decision */
 
+static bool is_worse(const struct alert_problem *entry)
+{
+	return entry->problem.severity > entry->severity;
+}
+
 static void announce(struct alert_problem *entry, bool open, char *const *alerts)
 {
-	entry->repeated = entry->open && open;
+	entry->repeated = entry->open && open && !is_worse(entry);
+	entry->severity = open ? MAX2(entry->severity, entry->problem.severity) : 0;
 	entry->open = open;
 	entry->unshared = true;
 	entry->repeat_ms = ALERT_REPEAT_MS;
@@ -280,7 +287,8 @@ static void judge(struct alert_problem *entry, const struct alert_findings *find
 		entry->cause_ended = false;
 		announce(entry, true, alerts);
 	} else if (entry->found) {
-		if (entry->open ? is_reminder_due(entry) : !entry->wait_ms && !entry->hold_ms)
+		if (entry->open ? is_worse(entry) || is_reminder_due(entry)
+				: !entry->wait_ms && !entry->hold_ms)
 			announce(entry, true, alerts);
 	} else if (entry->present && !findings->is_hidden(&entry->problem, findings->userdata)) {
 		entry->present = false;

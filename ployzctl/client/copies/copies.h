@@ -90,6 +90,9 @@ char *inventory_name(const struct inventory_item *item);
 char *inventory_describe(const struct inventory_item *item);
 /* Returns the command that deletes only this item, without `ployzctl`. The caller owns it. */
 char *inventory_rm_command(const struct inventory_item *item);
+/* Returns the machine's answer (borrowed), or NULL. */
+const struct volume_listed *inventory_listing(const struct inventory *inventory,
+					      const char *machine);
 /* Returns the size as text, or NULL if it is not known. The caller owns it. */
 char *inventory_size(const struct inventory_item *item);
 /* Returns the services and other containers that mount the copy, or NULL. The caller owns it. */

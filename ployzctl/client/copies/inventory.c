@@ -278,6 +278,15 @@ static const struct inventory_item *live_sibling(const struct inventory *invento
 	return NULL;
 }
 
+const struct volume_listed *inventory_listing(const struct inventory *inventory,
+					      const char *machine)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		if (streq(inventory->machines[i].id, machine))
+			return inventory->machines[i].listed;
+	return NULL;
+}
+
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item)
 {
 	const struct inventory_item *live = live_sibling(inventory, item);

@@ -1,6 +1,4 @@
 /* Chooses the machines for `ployzctl volume standby` without --on. */
-#include "lib/daemon/disk.h"
-#include "lib/model/cluster/usage.h"
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/domain.h"
 #include "lib/model/rules/move-check.h"
@@ -34,14 +32,6 @@ static void find_group(struct group *group, const char *volume)
 	if (group->service)
 		group->volumes = copy_ranking_group(manifest, group->service);
 	strv_push_unique(&group->volumes, xstrdup(volume));
-}
-
-static const struct volume_listed *listing(const struct inventory *inventory, const char *machine)
-{
-	for (size_t i = 0; i < inventory->n_machines; i++)
-		if (streq(inventory->machines[i].id, machine))
-			return inventory->machines[i].listed;
-	return NULL;
 }
 
 /* --- the standby that exists */
@@ -123,7 +113,8 @@ static struct candidate *list_candidates(const struct group *group, size_t *ret_
 
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const struct member *member = snapshot->members[i];
-		const struct volume_listed *listed = listing(group->inventory, member->id);
+		const struct volume_listed *listed =
+			inventory_listing(group->inventory, member->id);
 
 		if (listed && member != home && is_active(group, member->id))
 			*array_add(list, count) = (struct candidate){
@@ -158,34 +149,26 @@ static int check_services(const struct group *group, char *machine, struct failu
 	return failure_set(failure, FAILURE_REFUSED, NULL, "%s", plan->refusals[0].message);
 }
 
-/* A refresh makes a second copy, and even then the machine's own services must not get a disk that
- * is nearly full. A standby that takes a small part of the free space stays fresh in any case. Sets
- * the costs of the last site, or returns -ENOSPC. */
+/* A refresh makes a second copy, for which a new site must have room too. Sets the costs of the
+ * last site, or returns -ENOSPC. */
 static int check_spare_room(const struct group *group, const char *machine,
 			    const struct moves *moves, struct failure *failure)
 {
 	const struct move_survey *first = moves_surveys(moves);
-	const struct usage_request request = { (char *[]){ group->head->ns, NULL } };
 	struct standby_site *site = &group->sites->items[group->sites->count - 1];
-	_cleanup_(machine_usage_freep) struct machine_usage *usage = NULL;
-	_cleanup_free_ char *size = NULL;
 	const int64_t needed = move_needed(first, moves_count(moves), first);
 	const bool exists = streq(machine, group->refreshed);
-	int64_t left = move_room(first) - (exists ? needed : 2 * needed);
-	struct disk disk = { 0 };
-	const int r = await_machine(group->ctl, SUBJECT_AGENT_USAGE, machine, &request,
-				    REQUEST_USEC, &usage, failure);
+	int64_t room = move_room(first);
+	_cleanup_free_ char *size = NULL;
 
-	if (r < 0 || (exists && needed < move_room(first) / 4))
-		return r;
 	for (size_t i = 0; i < group->sites->count; i++)
 		if (streq(group->sites->items[i].machine, machine))
-			left -= group->sites->items[i].bytes;
-	disk.free_bytes = (uint64_t)MAX2(left, 0);
-	if (first->driver != VOLUME_BTRFS)
-		disk.used_bytes = (uint64_t)MAX2(usage->disk_bytes - left, 0);
-	size = size_human(disk.free_bytes);
-	if (left < 0 || disk_judge(&disk) != DISK_GOOD) {
+			room -= group->sites->items[i].bytes;
+	if (!exists)
+		room -= needed;
+	size = size_human((uint64_t)MAX2(room - needed, (int64_t)0));
+	if (exists ? !room_permits_refresh(room, needed, move_disk_bytes(first))
+		   : room - needed < room_reserve(CLAIM_SPARE, move_disk_bytes(first))) {
 		failure_set(failure, FAILURE_REFUSED, "free space there",
 			    "refreshing a standby would leave only %s free on machine %s", size,
 			    machine);
@@ -215,7 +198,9 @@ static int check_room(const struct group *group, char *machine, struct failure *
 						      .generation = record->generation };
 	}
 	plan.volumes = volumes;
-	r = moves_measure(group->ctl, &plan, NULL, &moves, failure);
+	/* For a site, check_spare_room() applies the reserve. */
+	r = moves_measure(group->ctl, &plan, NULL, group->sites ? CLAIM_RECOVERY : CLAIM_SPARE,
+			  &moves, failure);
 	return r < 0 || !group->sites ? r : check_spare_room(group, machine, moves, failure);
 }
 
@@ -251,7 +236,7 @@ static void name_others(const struct group *group, const char *volume, const cha
 	const struct head_volume *record = head_volume(group->head, volume, NULL);
 
 	for (char **machine = record->standbys; machine && *machine; machine++)
-		if (!streq(*machine, chosen) && !listing(group->inventory, *machine) &&
+		if (!streq(*machine, chosen) && !inventory_listing(group->inventory, *machine) &&
 		    is_active(group, *machine))
 			terminal_line(stderr, "  machine %s, which has a standby, does not answer",
 				      *machine);

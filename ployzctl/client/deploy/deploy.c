@@ -1,4 +1,5 @@
 /* Plans a deploy of any verb, submits it and follows its progress. */
+#include "lib/model/rules/room.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 #include "lib/model/gateway/tls.h"
@@ -122,7 +123,7 @@ int deploy_task_measure(struct deploy_task *task)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(moves_freep) struct moves *moves = NULL;
 
-	if (moves_measure(ctl, task->plan, origin, &moves, &failure) < 0)
+	if (moves_measure(ctl, task->plan, origin, room_claim_of(task->verb), &moves, &failure) < 0)
 		return await_report(ctl, &failure);
 	moves_set_limit(moves, task->manifest, ctl->options.max_pause);
 	task->n_copies = moves_count(moves);

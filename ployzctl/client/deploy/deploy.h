@@ -41,10 +41,10 @@ int plan_request(struct ployzctl *ctl, const struct plan_request *request, struc
 
 struct moves;
 /* Asks the machines for sizes and free space, and fails if one does not answer or a volume cannot
- * be moved. `origin` is the source of a branch, or NULL. The caller owns *ret, which borrows
- * `plan`. Returns like await_answer(). */
+ * be moved. `origin` is the source of a branch, or NULL. A `claim` other than CLAIM_ORDINARY holds
+ * for all copies. The caller owns *ret, which borrows `plan`. Returns like await_answer(). */
 int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
-		  struct moves **ret, struct failure *failure);
+		  enum room_claim claim, struct moves **ret, struct failure *failure);
 void moves_free(struct moves *moves);
 DEFINE_CLEANUP(struct moves, moves_free);
 size_t moves_count(const struct moves *moves);
@@ -244,7 +244,7 @@ struct revision_list {
 	struct revision_row {
 		int64_t number;
 		int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
-		char *deploy;
+		char *deploy, *verb;
 		bool relocated; /* only moves the slots of the revision before it */
 	} *rows;
 	size_t count;
@@ -258,6 +258,23 @@ void revision_list_clear(struct revision_list *list);
  * or NULL and sets `failure`. */
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
 					      int64_t wanted, struct failure *failure);
+/* The releases of a namespace that the store keeps, oldest first. */
+struct stored_releases {
+	struct stored_release {
+		int64_t sequence;
+		struct release *release;
+	} *items;
+	size_t count;
+};
+/* Reads the releases, and adds the earlier revisions that only they name. `domain` may be NULL. The
+ * caller clears `ret` in every case. Returns like await_answer(). */
+int revision_list_extend(struct ployzctl *ctl, const char *domain, const char *ns,
+			 struct revision_list *list, struct stored_releases *ret,
+			 struct failure *failure);
+/* Returns the revision's release (borrowed), or NULL. */
+const struct release *stored_release_of(const struct stored_releases *releases, const char *ns,
+					const struct revision_row *row);
+void stored_releases_clear(struct stored_releases *releases);
 struct revisions {
 	struct revision items[2];
 	struct revision_list list;
@@ -369,17 +386,24 @@ bool ns_view_has(const struct ns_view *view, const struct head *head);
 json_t *ns_view_json(const struct ns_view *view);
 void ns_view_clear(struct ns_view *view);
 
+enum revision_images {
+	IMAGES_PRESENT, /* or not known */
+	IMAGES_PULLED,	/* no machine has one of them, so a rollback asks its registry */
+	IMAGES_GONE,	/* no machine has one that `deploy` has built */
+};
 struct ns_history {
 	struct ns_revision {
 		int64_t number;
 		char *verb, *deploy;
 		struct head *head; /* NULL: only a later entry names the revision */
 		uint64_t sequence; /* of that entry */
-	} *items;		   /* oldest first */
+		enum revision_images images;
+	} *items; /* oldest first */
 	size_t count;
 	struct revision_list kept;
 	int64_t dropped;       /* the last revision whose manifest is no longer kept; 0: none */
 	struct failure oldest; /* why `dropped` is not known */
+	char **silent;	       /* the machines whose images are not known */
 };
 int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *ret,
 		      struct failure *failure);

@@ -99,7 +99,7 @@ static int ask_distances(struct ployzctl *ctl, struct moves *moves)
 }
 
 int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
-		  struct moves **ret, struct failure *failure)
+		  enum room_claim claim, struct moves **ret, struct failure *failure)
 {
 	_cleanup_(moves_freep) struct moves *moves = xcalloc(1, sizeof(*moves));
 	int r;
@@ -124,6 +124,8 @@ int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *ori
 
 		survey->source = listing_of(moves, survey->from, survey->ns)->listed;
 		survey->target = listing_of(moves, survey->to, plan->ns)->listed;
+		if (claim != CLAIM_ORDINARY)
+			survey->claim = claim;
 	}
 	r = move_check(moves->surveys, moves->count, failure);
 	if (r == 0)
@@ -212,12 +214,15 @@ void moves_print(const struct moves *moves, FILE *to)
 	for (size_t i = 0; i < moves->count; i++) {
 		_cleanup_free_ char *warning = move_unverified(&moves->surveys[i]);
 		_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[i]);
+		_cleanup_free_ char *little_room = move_room_warning(moves->surveys, moves->count, i);
 
 		print_copy(&moves->surveys[i], to);
 		for (char **note = notes; note && *note; note++)
 			terminal_line(to, "%s", *note);
 		if (warning)
 			terminal_line(to, "warning: %s", warning);
+		if (little_room)
+			terminal_line(to, "warning: %s", little_room);
 	}
 	if (pause)
 		terminal_line(to, "%s", pause);

@@ -105,22 +105,98 @@ static void take_entry(const struct stream_entry *entry, void *target)
 	item->head = steal(head);
 }
 
-/* Compares the revisions with the namespace's first manifest in the store. */
-static int find_dropped(struct ployzctl *ctl, const char *ns, struct ns_history *history)
+/* Puts the revisions that only releases name before those of the log. */
+static void add_oldest(struct ns_history *history)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_MANIFEST, ns, NULL);
-	const struct entry_query query = { .stream = STREAM_MANIFESTS,
-					   .subject = subject,
-					   .sequence = 1 };
 	const struct revision_list *kept = &history->kept;
-	_cleanup_free_ struct stream_entry *oldest = NULL;
+	const int64_t first = history->count ? history->items[0].number : INT64_MAX;
 
-	if (await_raw_entry(ctl, &query, &oldest, &history->oldest) == -EINTR)
+	for (size_t i = 0; i < kept->count && kept->rows[i].number < first; i++) {
+		array_add(history->items, history->count);
+		memmove(history->items + i + 1, history->items + i,
+			(history->count - i - 1) * sizeof(*history->items));
+		history->items[i] = (struct ns_revision){ .number = kept->rows[i].number,
+							  .verb = xstrdup(kept->rows[i].verb),
+							  .deploy = xstrdup(kept->rows[i].deploy) };
+	}
+}
+
+static bool is_on_a_machine(const struct answers *answers, const char *id)
+{
+	for (size_t i = 0; i < answers->count; i++) {
+		const struct agent_listed *listed = answers->items[i].value;
+
+		for (size_t j = 0; listed && j < listed->n_images; j++)
+			if (listed->images[j].digest && streq(listed->images[j].image, id))
+				return true;
+	}
+	return false;
+}
+
+static enum revision_images images_of(const struct release *release, const struct answers *answers)
+{
+	enum revision_images images = IMAGES_PRESENT;
+
+	for (size_t i = 0; release && i < release->digests.count; i++) {
+		const struct pair *digest = &release->digests.items[i];
+		const struct service *service = manifest_service(release->manifest, digest->key);
+
+		if (!service || is_on_a_machine(answers, digest->value))
+			continue;
+		if (str_starts(service->image, "localhost/") || service->pull == PULL_NEVER)
+			return IMAGES_GONE;
+		images = IMAGES_PULLED;
+	}
+	return images;
+}
+
+/* Asks the machines for the images of all revisions. Returns 0 or -EINTR. */
+static int find_images(struct ployzctl *ctl, const char *ns, const struct stored_releases *releases,
+		       struct ns_history *history)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(strv_freep) char **ids = NULL, **machines = NULL;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	struct agent_list request = { .command.ns = (char *)ns, .images_of = (char *)ns };
+
+	for (size_t i = 0; i < releases->count; i++)
+		for (size_t j = 0; j < releases->items[i].release->digests.count; j++)
+			strv_push_unique(
+				&ids, xstrdup(releases->items[i].release->digests.items[j].value));
+	if (history->count < 2 || !ids || snapshot_read(ctl, &snapshot, &history->oldest) < 0)
+		return ctl->ended ? -EINTR : 0;
+	machines = snapshot_machines(snapshot);
+	request.images = ids;
+	if (await_machines(ctl, SUBJECT_AGENT_LIST, machines, &request, WORKLOAD_USEC, &answers) <
+	    0)
 		return -EINTR;
-	for (size_t i = 0; oldest && i < kept->count; i++)
-		if (kept->rows[i].release && (uint64_t)kept->rows[i].release < oldest->sequence)
-			history->dropped = kept->rows[i].number;
+	for (size_t i = 0; i < answers.count; i++)
+		if (!answers.items[i].value)
+			strv_push(&history->silent, xstrdup(answers.items[i].machine));
+	for (size_t i = 0; i < history->count && strv_count(history->silent) < answers.count; i++) {
+		const struct revision_row *row =
+			revision_list_find(&history->kept, ns, history->items[i].number, NULL);
+
+		if (row)
+			history->items[i].images =
+				images_of(stored_release_of(releases, ns, row), &answers);
+	}
 	return 0;
+}
+
+/* Finds the revisions to which a rollback is still possible. Returns 0 or -EINTR. */
+static int find_rollbacks(struct ployzctl *ctl, const char *ns, struct ns_history *history)
+{
+	_cleanup_(stored_releases_clear) struct stored_releases releases = { NULL, 0 };
+	const struct revision_list *kept = &history->kept;
+
+	if (revision_list_extend(ctl, NULL, ns, &history->kept, &releases, &history->oldest) < 0)
+		return ctl->ended ? -EINTR : 0;
+	add_oldest(history);
+	for (size_t i = 0; releases.count && i < kept->count; i++)
+		if (kept->rows[i].release && kept->rows[i].release < releases.items[0].sequence)
+			history->dropped = kept->rows[i].number;
+	return find_images(ctl, ns, &releases, history);
 }
 
 int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *ret,
@@ -143,7 +219,7 @@ int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *r
 		namespace_unknown(ns, failure);
 		return -ENOENT;
 	}
-	return ret->kept.count ? find_dropped(ctl, ns, ret) : 0;
+	return ret->kept.count ? find_rollbacks(ctl, ns, ret) : 0;
 }
 
 json_t *ns_history_json(const struct ns_history *history)
@@ -169,4 +245,5 @@ void ns_history_clear(struct ns_history *history)
 	free(history->items);
 	revision_list_clear(&history->kept);
 	failure_clear(&history->oldest);
+	strv_free(history->silent);
 }

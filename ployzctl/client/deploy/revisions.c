@@ -17,12 +17,15 @@ static void add_row(struct revision_list *list, const struct head_revision *revi
 		memmove(list->rows + at + 1, list->rows + at,
 			(list->count - at - 1) * sizeof(*row));
 		list->rows[at].deploy = NULL;
+		list->rows[at].verb = NULL;
 	}
 	row = &list->rows[at];
 	free(row->deploy);
 	row->number = revision->revision;
 	row->release = revision->release;
 	row->deploy = xstrdup(revision->deploy);
+	free(row->verb);
+	row->verb = xstrdup(revision->verb);
 	row->relocated = !operation_has(revision->verb, TRAIT_COUNTS_FOR_ROLLBACK);
 }
 
@@ -41,8 +44,10 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 
 void revision_list_clear(struct revision_list *list)
 {
-	for (size_t i = 0; i < list->count; i++)
+	for (size_t i = 0; i < list->count; i++) {
 		free(list->rows[i].deploy);
+		free(list->rows[i].verb);
+	}
 	free(list->branched_at);
 	free(list->rows);
 	*list = (struct revision_list){ .count = 0 };
@@ -135,6 +140,67 @@ static void take_head(const struct stream_entry *entry, void *target)
 		list->undecodable = true;
 }
 
+static void take_release(const struct stream_entry *entry, void *target)
+{
+	struct stored_releases *releases = target;
+	struct release *release = NULL;
+
+	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_PARTIAL, (void **)&release,
+			NULL) == 0)
+		*array_add(releases->items, releases->count) =
+			(struct stored_release){ (int64_t)entry->sequence, release };
+}
+
+const struct release *stored_release_of(const struct stored_releases *releases, const char *ns,
+					const struct revision_row *row)
+{
+	for (size_t i = 0; i < releases->count; i++)
+		if (releases->items[i].sequence == row->release &&
+		    release_is_of(releases->items[i].release, ns, row->number))
+			return releases->items[i].release;
+	return NULL;
+}
+
+void stored_releases_clear(struct stored_releases *releases)
+{
+	for (size_t i = 0; i < releases->count; i++)
+		release_free(releases->items[i].release);
+	free(releases->items);
+}
+
+/* Each release names the revisions before it. */
+int revision_list_extend(struct ployzctl *ctl, const char *domain, const char *ns,
+			 struct revision_list *list, struct stored_releases *ret,
+			 struct failure *failure)
+{
+	_cleanup_free_ char *filter = subject_make(SUBJECT_MANIFEST, ns, NULL);
+	struct stream_scan scan = { .domain = domain,
+				    .stream = STREAM_MANIFESTS,
+				    .filters = (const char *const[]){ filter, NULL },
+				    .from = STREAM_FROM_ALL,
+				    .take = take_release,
+				    .target = ret };
+	const int r = await_scan(ctl, &scan, failure);
+
+	for (size_t known = 0; r == 0 && known < list->count;) {
+		const struct release *release = stored_release_of(ret, ns, &list->rows[0]);
+
+		known = list->count;
+		for (size_t i = release ? release->n_earlier : 0; i-- > 0;)
+			if (release->earlier[i].revision < list->rows[0].number)
+				add_row(list, &release->earlier[i]);
+	}
+	return r;
+}
+
+static bool lacks_any(const struct revision_list *list, const int64_t *wanted, size_t count)
+{
+	for (size_t i = 0; list->count && i < count; i++)
+		if (wanted[i] > 0 && wanted[i] < list->rows[0].number)
+			return true;
+	return false;
+}
+
 static int find_revision(const struct revision_list *list, const char *ns, int64_t wanted,
 			 struct revision *ret, struct failure *failure)
 {
@@ -189,8 +255,11 @@ static int read_from(struct ployzctl *ctl, const char *domain, const char *ns,
 				    .from = STREAM_FROM_ALL,
 				    .take = take_head,
 				    .target = &ret->list };
+	_cleanup_(stored_releases_clear) struct stored_releases releases = { NULL, 0 };
 	int r = await_scan(ctl, &scan, failure);
 
+	if (r == 0 && lacks_any(&ret->list, wanted, count))
+		r = revision_list_extend(ctl, domain, ns, &ret->list, &releases, failure);
 	for (size_t i = 0; r == 0 && i < count; i++)
 		r = find_revision(&ret->list, ns, wanted[i], &ret->items[i], failure);
 	for (size_t i = 0; r == 0 && i < count; i++)

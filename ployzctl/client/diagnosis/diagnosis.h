@@ -48,6 +48,7 @@ struct status {
 	bool skips_firewalls;	/* with `doctor`: do not test them */
 	bool skips_protection;	/* plan no failovers and backups */
 	enum status_extent extent;
+	char **present;		       /* the namespaces that were read; NULL: all */
 	const char *history_ns;	       /* limits EXTENT_HISTORY; NULL: all namespaces */
 	uint64_t wait_usec;	       /* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
@@ -244,6 +245,22 @@ int64_t status_next_due(const struct timetable_row *row);
 /* Returns the schedule with its runs, as a new reference. */
 json_t *status_schedule_json(const struct timetable_row *row);
 void status_schedule_problems(const struct status *status, struct problem_list *problems);
+
+/* --- gather-present.c */
+
+/* Returns the namespaces that a check must read, which the caller owns, or NULL for all. */
+char **status_present_namespaces(struct ployzctl *ctl);
+/* Adds the heads of the removed namespaces that a record, an instance or a restore names. */
+void status_add_removed(struct status *status);
+
+/* --- room.c (pure) */
+
+/* Returns a machine (borrowed) that has a standby of the volume, and no room to refresh it; or
+ * NULL.
+ */
+const char *status_full_site(const struct status *status, const struct head *head,
+			     const struct head_volume *volume);
+void status_image_notes(const struct status *status, struct problem_list *notes);
 
 /* --- offsite.c (pure) */
 

@@ -314,11 +314,23 @@ static void take_entry(const struct stream_entry *entry, void *target)
 		keyring_take(&status->keyring, entry);
 }
 
+/* The caller owns the list. */
+static char **secret_filters(const struct status *status)
+{
+	char **filters = NULL;
+
+	if (!status->present)
+		strv_push(&filters, subject_filter(SUBJECT_SECRET));
+	for (char **ns = status->present; ns && *ns; ns++)
+		strv_push(&filters, subject_make(SUBJECT_SECRET, *ns, "*"));
+	return filters;
+}
+
 static void read_secrets(struct status *status)
 {
-	_cleanup_free_ char *filter = subject_filter(SUBJECT_SECRET);
+	_cleanup_(strv_freep) char **filters = secret_filters(status);
 	struct stream_scan scan = { .stream = STREAM_SECRETS,
-				    .filters = (const char *const[]){ filter, NULL },
+				    .filters = (const char *const *)filters,
 				    .from = STREAM_FROM_LAST_PER_SUBJECT,
 				    .take = take_entry,
 				    .target = status };
@@ -394,8 +406,12 @@ int status_gather(struct status *status, struct failure *failure)
 	int r = 0;
 
 	status->wait_usec = status->doctor ? DOCTOR_USEC : REQUEST_USEC;
+	if (is_brief(status))
+		status->present = status_present_namespaces(ctl);
 	r = snapshot_read_tapped(ctl, status->wait_usec,
-				 &(struct snapshot_tap){ .take = take_entry, .target = status },
+				 &(struct snapshot_tap){ .take = take_entry,
+							 .target = status,
+							 .namespaces = status->present },
 				 &status->owned, failure);
 	if (r < 0)
 		return r;
@@ -421,6 +437,8 @@ int status_gather(struct status *status, struct failure *failure)
 	if (await_all(status, &requests) < 0)
 		return -EINTR;
 	take_all(status, &requests);
+	if (status->present && !status->snapshot->mirror)
+		status_add_removed(status);
 	if (requests.pings_end_usec)
 		requests.pings_end_usec += bus_allowance_usec(ctl->bus);
 	if (await_condition(ctl, has_versions, status, requests.pings_end_usec) < 0)
@@ -472,6 +490,7 @@ void status_clear(struct status *status)
 	free(status->protection_error);
 	problem_list_clear(&status->firewalls);
 	strv_free(status->silent);
+	strv_free(status->present);
 	pairs_free(&status->untested);
 	snapshot_free(status->owned);
 }

@@ -205,6 +205,7 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	status_nats_notes(status, notes);
 	status_abandoned_notes(status, notes);
 	status_restart_notes(status, notes);
+	status_image_notes(status, notes);
 	for (struct map_item *i = NULL; (i = map_next(&status->keyring.removed, i));)
 		if (!((const struct member *)i->value)->wiped)
 			disclosure_note(&status->keyring, &status->workload.releases, i->key,

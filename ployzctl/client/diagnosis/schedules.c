@@ -264,7 +264,8 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 	const int64_t taken_s = refreshed_s(&status->workload, refresh, volume);
 	const int64_t delay_s =
 		(int64_t)(pacing_delay_usec(refresh->row, refresh->head, volume) / 1000000);
-	_cleanup_free_ char *taken = status_due_text(taken_s);
+	const char *full_site = status_full_site(status, refresh->head, volume);
+	_cleanup_free_ char *taken = status_due_text(taken_s), *lack = NULL;
 	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
 
@@ -292,6 +293,13 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 		step = next_step_new("run `ployzctl schedule resume %s`, or to do without it "
 				     "`ployzctl schedule rm %s`",
 				     name, name);
+	} else if (full_site) {
+		lack = xasprintf("skips it, because the disk of machine %s lacks room", full_site);
+		why = lack;
+		step = next_step_new(
+			"free up space there, or choose another machine with `ployzctl "
+			"volume standby %s/%s --on MACHINE`",
+			ns, volume->name);
 	} else {
 		why = "should have refreshed it";
 		step = next_step_new("run `ployzctl schedule run %s`; `ployzctl schedule show %s` "

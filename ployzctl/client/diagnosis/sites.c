@@ -266,7 +266,8 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
 		    hangs ? "does not answer in time" : "answers with errors",
 		    (long long)(hangs ? found.period.abandoned : found.period.errors),
 		    (long long)found.period.requests, target, hangs ? "were abandoned" : "failed",
-		    period, found.replica ? ", while other replicas answer" : "");
+		    period, found.replica ? ", while other replicas answer" : "")
+		->severity = !found.replica;
 	return true;
 }
 

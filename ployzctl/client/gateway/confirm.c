@@ -165,7 +165,9 @@ static void take_last_state(const struct stream_entry *entry, void *target)
 void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 {
 	_cleanup_(confirming_clear) struct confirming c = { .ctl = ctl, .extent = CONFIRM_SERVED };
-	const struct snapshot_tap tap = { take_last_state, &c.sequence, true };
+	const struct snapshot_tap tap = { .take = take_last_state,
+					  .target = &c.sequence,
+					  .quiet = true };
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = hosts_read(ctl, &tap);
 
 	if (!snapshot)

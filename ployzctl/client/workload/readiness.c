@@ -484,7 +484,8 @@ struct tally readiness_service(const struct workload *workload, const struct hea
 			    next_step_new("run " REDEPLOY " to start the others", head->ns,
 					  (long long)head->revision),
 			    "service %s/%s has only %zu of %zu replicas", head->ns, service->name,
-			    service->n_slots, tally.wanted);
+			    service->n_slots, tally.wanted)
+			->severity = (int64_t)(tally.wanted - service->n_slots) - 1;
 	}
 	return tally;
 }

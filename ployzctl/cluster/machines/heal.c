@@ -493,7 +493,9 @@ static bool has_healer(struct ployzctl *ctl)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
-	const struct snapshot_tap tap = { take_schedule, &timetable, true };
+	const struct snapshot_tap tap = { .take = take_schedule,
+					  .target = &timetable,
+					  .quiet = true };
 
 	snapshot_read_tapped(ctl, SCHEDULES_USEC, &tap, &snapshot, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&timetable.rows, i));)

@@ -159,7 +159,7 @@ char *transfer_image_name(const char *id)
 static int await_offer(struct ployzctl *ctl, const char *machine, const char *id,
 		       struct image_offered **ret, struct failure *failure)
 {
-	const struct image_offer request = { (char *)id };
+	const struct image_offer request = { .digest = (char *)id };
 
 	for (;;) {
 		_cleanup_(image_offered_freep) struct image_offered *offer = NULL;

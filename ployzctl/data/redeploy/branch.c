@@ -321,6 +321,21 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
 }
 
+/* If no machine has room, the measurement of the plan refuses the branch. */
+static int choose_sites(struct branch *branch)
+{
+	_cleanup_(inventory_clear) struct inventory copies = { 0 };
+	int code = 0;
+
+	if (branch->lineage.machine || !branch->lineage.n_volumes ||
+	    branch->inventory.snapshot->n_members < 2)
+		return 0;
+	code = lookup_copies(branch->ctl, branch->source, NULL, INVENTORY_SIZES, &copies);
+	if (!code)
+		branch_choose_sites(&copies, branch->filling.release->manifest, &branch->lineage);
+	return code;
+}
+
 /* --- the deploy */
 
 /* Removes the volumes and secrets of a branch that has not committed, unless another command has
@@ -381,7 +396,7 @@ static int run(struct branch *branch)
 	if (!code)
 		code = set_variables(branch, branch->filling.release->manifest);
 	if (!code)
-		code = describe(branch, branch->filling.release->manifest);
+		code = describe(branch, branch->filling.release->manifest) ?: choose_sites(branch);
 	if (!code)
 		code = branch_values_apply(&branch->values, branch->options->copy_secrets);
 	if (!code)

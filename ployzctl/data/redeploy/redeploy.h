@@ -7,6 +7,7 @@
 #ifndef PLOYZ_PLOYZCTL_REDEPLOY_H
 #define PLOYZ_PLOYZCTL_REDEPLOY_H
 
+#include "ployzctl/client/copies/copies.h"
 #include "ployzctl/core/core.h"
 
 /* --- branch.c */
@@ -34,5 +35,11 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command);
 
 extern const struct verb_options options_rollback;
 int verb_rollback(struct ployzctl *ctl, const struct command *command);
+
+/* --- branch-site.c (pure decision) */
+
+/* Changes the machines of the lineage's volumes. `inventory` has the source's copies with sizes. */
+void branch_choose_sites(const struct inventory *inventory, const struct manifest *manifest,
+			 struct lineage *lineage);
 
 #endif

@@ -48,6 +48,7 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 					  .verb = (char *)VERB_REMOVE,
 					  .why = deletion->ctl->options.why,
 					  .yes = true,
+					  .for_good = true,
 					  .plan_seq = deletion->sequence };
 	struct submitted result = submit_request(deletion->ctl, SUBJECT_DEPLOY, &request, NULL);
 

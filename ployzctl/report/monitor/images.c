@@ -1,9 +1,9 @@
 /* `ployzctl image ls` and `prune`: list the images of all machines, and delete the unused ones. */
+#include "lib/model/rules/image-needs.h"
 #include "ployzctl/report/monitor/monitor.h"
 
 #define LIST_USEC (30 * 1000000ull)
 #define DELETE_USEC (120 * 1000000ull)
-#define KEEP_DEFAULT 3
 
 struct prune_options {
 	int64_t keep;
@@ -27,7 +27,6 @@ static const char *const state_names[] = {
 struct stock {
 	struct ployzctl *ctl;
 	struct needs needs;
-	struct waiting waiting;
 	struct answers answers;
 	struct item {
 		const char *machine;
@@ -67,7 +66,6 @@ static void add_items(struct stock *stock, const struct machine_answer *answer, 
 
 static int stock_read(struct stock *stock, bool only_unused)
 {
-	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	bool answered = false;
@@ -75,8 +73,8 @@ static int stock_read(struct stock *stock, bool only_unused)
 
 	if (snapshot_read(stock->ctl, &snapshot, &failure) < 0)
 		return await_report(stock->ctl, &failure);
-	machines = snapshot_machines(snapshot);
-	if (await_machines(stock->ctl, SUBJECT_IMAGE_LIST, machines, NULL, LIST_USEC,
+	stock->needs.machines = snapshot_machines(snapshot);
+	if (await_machines(stock->ctl, SUBJECT_IMAGE_LIST, stock->needs.machines, NULL, LIST_USEC,
 			   &stock->answers) < 0)
 		return await_report(stock->ctl, NULL);
 	code = needs_update(stock->ctl, &stock->needs);
@@ -140,7 +138,8 @@ static void print_table(const struct stock *stock)
 
 int verb_image_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	_cleanup_(stock_clear) struct stock stock = { .ctl = ctl, .needs.keep = KEEP_DEFAULT };
+	_cleanup_(stock_clear) struct stock stock = { .ctl = ctl,
+						      .needs.keep = IMAGE_KEEP_REVISIONS };
 	int code = session_open(ctl);
 
 	if (!code)
@@ -156,33 +155,8 @@ int verb_image_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 
 /* --- prune */
 
-/* The store does not record the images of a deploy until it has fetched them. */
-static int check_idle(struct stock *stock)
-{
-	struct needs *needs = &stock->needs;
-	_cleanup_free_ char *hint = NULL;
-	int code = 0;
-
-	while (!code && needs->deploying &&
-	       waiting_await(stock->ctl, &stock->waiting, needs->deploying) > 0)
-		code = needs_update(stock->ctl, needs);
-	if (code || !needs->deploying)
-		return code;
-	if (stock->ctl->ended)
-		return await_report(stock->ctl, NULL);
-	if (operation_has(needs->open->verb, TRAIT_ONLY_COPIES))
-		hint = lease_next_step(needs->open->verb, needs->open->deploy);
-	else
-		hint = xasprintf(
-			"repeat the command when it has ended; `ployzctl deploy ls %s` shows it",
-			needs->deploying);
-	return session_refuse(
-		FAILURE_LEASE_HELD, hint,
-		"cannot prune images: namespace %s has an open deploy, which may need any of them",
-		needs->deploying);
-}
-
-/* Deletes one image from all machines that have it, unless a new revision needs it by now. */
+/* Deletes one image from all machines that have it, unless a new revision needs it by now. agentd
+ * keeps the images that an open deploy has asked for. */
 static int delete_image(struct stock *stock, char *id)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
@@ -190,8 +164,6 @@ static int delete_image(struct stock *stock, char *id)
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 	int code = needs_update(stock->ctl, &stock->needs);
 
-	if (!code)
-		code = check_idle(stock);
 	if (code)
 		return code;
 	for (size_t i = 0; i < stock->count; i++) {
@@ -241,8 +213,6 @@ int verb_image_prune(struct ployzctl *ctl, const struct command *command)
 
 	if (!code)
 		code = stock_read(&stock, true);
-	if (!code && stock.count)
-		code = check_idle(&stock);
 	if (code)
 		return code;
 	if (stock.count && !ctl->options.json)

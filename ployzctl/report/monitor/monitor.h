@@ -66,13 +66,13 @@ int verb_metrics(struct ployzctl *ctl, const struct command *command);
 /* --- needs.c: the images that revisions need */
 
 struct needs {
-	int64_t keep;	       /* number of revisions of each namespace */
-	uint64_t sequence;     /* of the last head that was read */
-	struct map namespaces; /* name → its revisions */
-	struct map committed;  /* the set of ID and MACHINE/ID of all retained heads */
-	struct pairs images;   /* image id or name → NS@REVISION that needs it; newest first */
-	const char *deploying; /* a namespace with an open deploy, or NULL */
-	const struct open_deploy *open; /* that deploy */
+	int64_t keep;		 /* number of revisions of each namespace */
+	uint64_t sequence;	 /* of the last head that was read */
+	struct map namespaces;	 /* name → its revisions */
+	struct map committed;	 /* the set of ID and MACHINE/ID of all retained heads */
+	struct pairs images;	 /* image id or name → NS@REVISION that needs it; newest first */
+	struct answers listings; /* of all machines' copies, if a namespace is empty */
+	char **machines;	 /* all members */
 };
 enum image_state { IMAGE_NEEDED, IMAGE_FOREIGN, IMAGE_USED, IMAGE_NEW, IMAGE_UNUSED };
 /* Reads what has changed in the store. Returns 0, or an exit code after printing an error. */

@@ -1,15 +1,14 @@
 /* Finds the images that the last revisions of all namespaces need. */
+#include "lib/model/rules/image-needs.h"
 #include "ployzctl/report/inspect/past.h"
 #include "ployzctl/report/monitor/monitor.h"
-
-#define NEW_S 3600 /* an image that was pushed may wait this long for its deploy */
 
 struct history {
 	struct revision_list revisions;
 	/* Image id → last revision that has it. A recovery of the store may have lost a manifest.
 	 */
 	struct map last;
-	struct open_deploy *open;
+	struct head *head; /* the last one */
 };
 
 static void on_head(const struct head *head, void *userdata)
@@ -22,10 +21,8 @@ static void on_head(const struct head *head, void *userdata)
 		map_put(&needs->namespaces, head->ns, history);
 	}
 	revision_list_add(&history->revisions, head);
-	open_deploy_free(steal(history->open));
-	/* A standby and a heal need only committed images. */
-	if (head->open && !head->open->yields)
-		history->open = codec_copy(&open_deploy_schema, head->open);
+	head_free(history->head);
+	history->head = codec_copy(&head_schema, head);
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
 
@@ -66,54 +63,56 @@ static int add_revision(struct ployzctl *ctl, struct needs *needs, const char *n
 	return 0;
 }
 
-/* A revision that only moves instances or volumes does not count, because `rollback` skips it. */
+/* Lists the copies of volumes if a namespace may be removed. Returns 0 or an exit code. */
+static int read_copies(struct ployzctl *ctl, struct needs *needs, struct cluster_copies *ret)
+{
+	bool any = false;
+
+	answers_clear(&needs->listings);
+	for (struct map_item *i = NULL; (i = map_next(&needs->namespaces, i));)
+		any |= namespace_is_removed(((const struct history *)i->value)->head, ret);
+	if (any &&
+	    await_machines(ctl, SUBJECT_COPY_LIST, needs->machines,
+			   &(struct volume_list){ .ns = NULL }, REQUEST_USEC, &needs->listings) < 0)
+		return await_report(ctl, NULL);
+	for (size_t i = 0; i < needs->listings.count; i++)
+		*array_add(ret->items, ret->count) =
+			(struct machine_copies){ needs->listings.items[i].machine,
+						 needs->listings.items[i].value };
+	return 0;
+}
+
+/* A revision that only moves instances or volumes does not count, because `rollback` skips it. An
+ * open rollback may need any revision. */
+static int add_namespace(struct ployzctl *ctl, struct needs *needs, const struct history *history)
+{
+	const struct open_deploy *open = history->head->open;
+	int64_t left = open && operation_has(open->verb, TRAIT_GOES_BACK) ? INT64_MAX : needs->keep;
+	int code = 0;
+
+	for (size_t i = history->revisions.count; !code && left > 0 && i-- > 0;) {
+		code = add_revision(ctl, needs, history->head->ns, &history->revisions.rows[i]);
+		left -= !history->revisions.rows[i].relocated;
+	}
+	return code;
+}
+
 int needs_update(struct ployzctl *ctl, struct needs *needs)
 {
 	const uint64_t before = needs->sequence;
+	struct cluster_copies copies = { NULL, 0 };
 	int code = past_read(ctl, &needs->sequence, on_head, needs);
 
 	if (code || needs->sequence == before)
 		return code;
 	pairs_free(&needs->images);
 	needs->images = (struct pairs){ 0 };
-	needs->deploying = NULL;
-	for (struct map_item *i = NULL; (i = map_next(&needs->namespaces, i));) {
-		const struct history *history = i->value;
-		int64_t left = needs->keep;
-
-		if (history->open) {
-			needs->deploying = i->key;
-			needs->open = history->open;
-		}
-		for (size_t j = history->revisions.count; !code && left > 0 && j-- > 0;) {
-			code = add_revision(ctl, needs, i->key, &history->revisions.rows[j]);
-			left -= !history->revisions.rows[j].relocated;
-		}
-	}
+	code = read_copies(ctl, needs, &copies);
+	for (struct map_item *i = NULL; !code && (i = map_next(&needs->namespaces, i));)
+		if (!namespace_is_removed(((const struct history *)i->value)->head, &copies))
+			code = add_namespace(ctl, needs, i->value);
+	free(copies.items);
 	return code;
-}
-
-/* Podman puts `localhost/` before the name of an image that was built on the machine. */
-static bool is_tag(const char *tag, const char *name)
-{
-	_cleanup_free_ char *repository = NULL, *version = NULL;
-	const char *colon = strrchr(tag, ':');
-
-	image_split(name, &repository, &version);
-	return colon && streq(colon + 1, version) &&
-	       (image_same_repository(tag, name) ||
-		(str_starts(tag, "localhost/") &&
-		 image_same_repository(tag + strlen("localhost/"), name)));
-}
-
-static bool is_image(const struct stored_image *image, const char *name)
-{
-	if (image_is_id(name))
-		return streq(image->id, name) || strv_contains(image->aliases, name);
-	for (char **tag = image->tags; tag && *tag; tag++)
-		if (is_tag(*tag, name))
-			return true;
-	return false;
 }
 
 char **needs_revisions(const struct needs *needs, const struct stored_image *image)
@@ -121,7 +120,7 @@ char **needs_revisions(const struct needs *needs, const struct stored_image *ima
 	char **names = NULL;
 
 	for (size_t i = 0; i < needs->images.count; i++)
-		if (is_image(image, needs->images.items[i].key))
+		if (image_has_name(image, needs->images.items[i].key))
 			strv_push_unique(&names, xstrdup(needs->images.items[i].value));
 	return names;
 }
@@ -151,7 +150,8 @@ enum image_state needs_state(const struct needs *needs, const char *machine,
 		return IMAGE_FOREIGN;
 	if (image->used)
 		return IMAGE_USED;
-	return image->idle_s < NEW_S && !has_run(needs, NULL, image) ? IMAGE_NEW : IMAGE_UNUSED;
+	return image->idle_s < image_wait_s() && !has_run(needs, NULL, image) ? IMAGE_NEW
+									      : IMAGE_UNUSED;
 }
 
 static void history_free(void *value)
@@ -160,7 +160,7 @@ static void history_free(void *value)
 
 	revision_list_clear(&history->revisions);
 	map_clear(&history->last, free);
-	open_deploy_free(history->open);
+	head_free(history->head);
 	free(history);
 }
 
@@ -168,5 +168,7 @@ void needs_clear(struct needs *needs)
 {
 	map_clear(&needs->namespaces, history_free);
 	map_clear(&needs->committed, NULL);
+	answers_clear(&needs->listings);
+	strv_free(needs->machines);
 	pairs_free(&needs->images);
 }
