@@ -288,7 +288,8 @@ static int on_block(const struct block *block, void *userdata)
 	return r;
 }
 
-/* A file that has just changed, or that a later pass has, is probably read again. */
+/* The next pass probably reads a file again if that has just changed, and every pass after the
+ * first has only such files. */
 static bool is_read_once(const struct sending *s, const struct stat *st)
 {
 	return s->work->job->pass == 1 && st->st_ctim.tv_sec < time(NULL) - RECENT_S;

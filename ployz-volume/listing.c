@@ -206,7 +206,8 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
 		await_writes(entry->path);
 	/* Without a sync, the mapped pages of a changed file stay writable, so later writes may not
-	 * set its ctime. The receiver moves its top directory before the next refresh. */
+	 * set its ctime. The top directory is always sent again, because the receiver renames it
+	 * into another volume before the next refresh, which changes its times. */
 	if (m->changes->unsynced && ((record.flags & SENT) || streq(entry->path, ".")))
 		record.flags |= YOUNG;
 	write_record(m, &record, entry->path);

@@ -14,8 +14,8 @@
 #define GROUP_SLOTS 64 /* neighbouring inodes get neighbouring slots, and so share pages */
 #define GROUPS (1U << 18U)
 #define PROBES_MAX 64 /* a file that finds no slot is read whenever its sums are needed */
-/* A store may take this much, and these parts for the size and the entries of its tree. The lists
- * of one pass over all files take 0.3 % of their size. */
+/* The sums of a tree may take BLOAT_BYTES, plus its size divided by BLOAT_DIVISOR, plus
+ * BLOAT_ENTRY_BYTES for each entry. One pass over all files adds 0.3 % of their size. */
 #define BLOAT_BYTES ((int64_t)64 << 20)
 #define BLOAT_DIVISOR 25
 #define BLOAT_ENTRY_BYTES 512

@@ -234,6 +234,7 @@ static void report_room(const char *path, struct report *report)
 {
 	_cleanup_free_ char *parent = xstrdup(path);
 	struct disk disk = { 0 };
+	struct statfs fs;
 	int r = 0;
 
 	report->total_bytes = -1;
@@ -246,6 +247,8 @@ static void report_room(const char *path, struct report *report)
 	}
 	report->total_bytes = (int64_t)disk.free_bytes;
 	report->disk_bytes = disk_size(&disk);
+	report->reflink = statfs(parent[0] ? parent : "/", &fs) == 0 &&
+			  (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC);
 }
 
 /* Returns at least 1 for a usable pool, and otherwise 0. */

@@ -136,6 +136,9 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	struct disk pool_disk = { 0 };
 
 	listed->disk_bytes = step->disk_bytes;
+	/* They may share all their blocks with the current standbys. */
+	if (step->reflink)
+		listed->superseded_bytes = 0;
 	if (pool && disk_read(pool, &pool_disk) == 0)
 		listed->pool_disk_bytes = disk_size(&pool_disk);
 	if (step->done_bytes > 0)
@@ -146,7 +149,8 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
 		listed->free_bytes = step->total_bytes;
 	if (listed->free_bytes >= 0)
-		listed->free_bytes += listed->superseded_bytes + old_images_volume_bytes(agentd->old_images);
+		listed->free_bytes +=
+			listed->superseded_bytes + old_images_volume_bytes(agentd->old_images);
 	if (step->state == VOLUME_STEP_FAILED) {
 		listed->problem = xstrdup(step->reason);
 		listed->hint = xstrdup(step->hint);

@@ -1,8 +1,9 @@
 /* Listings: keeps the helper's listing and sums of each standby, on its machine and on that of its
  * volume, for the refresh that takes over its files. That refresh then reads only what has changed.
  *
- * Only the memory has their names. After a power failure, neither the helper's files nor the ctimes
- * of a volume are reliable, and the next refreshes compare every file. */
+ * agentd keeps the names of the listings only in its memory, because after a power failure neither
+ * the helper's files nor the ctimes of a volume are reliable. The next refreshes then compare every
+ * file. */
 #include "agentd/agentd.h"
 #include "agentd/transfer/transfer.h"
 

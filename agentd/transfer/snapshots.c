@@ -206,7 +206,8 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 		transfer_refuse(transfer, call, "keep", "agentd has restarted during the copy");
 		return;
 	}
-	r = copies_keep(agentd->copies, order, transfer->step.disk_bytes);
+	/* An empty directory takes no block on XFS and btrfs, and 0 would mean "not known". */
+	r = copies_keep(agentd->copies, order, MAX2(transfer->step.disk_bytes, (int64_t)1));
 	if (r < 0) {
 		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
 				   strerror(-r));

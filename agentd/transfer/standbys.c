@@ -71,7 +71,7 @@ static void compare_siblings(const struct agentd *agentd, struct superseding *in
 	}
 }
 
-/* Returns the older standbys of the volume from which the order's record descends, newest first.
+/* Returns the older standbys that hold earlier states of the volume's present data, newest first.
  * The caller frees the array. */
 static int64_t *older_generations(const struct agentd *agentd, const struct volume_order *order,
 				  const struct volume_copy *newest, size_t *ret_count)
@@ -134,8 +134,8 @@ static bool settle(struct agentd *agentd, struct bus_call *call, const struct vo
 	return true;
 }
 
-/* The answer describes the newest held standby. No refresh of a small volume continues from a
- * partial copy, so that of its larger past is removed. */
+/* The answer describes the newest held standby. A small volume is always copied anew, so a
+ * superseded standby from when it was larger is removed. */
 static void conclude(struct agentd *agentd, struct bus_call *call, const struct volume_order *order,
 		     const struct volume_copy *newest)
 {

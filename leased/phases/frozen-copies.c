@@ -32,8 +32,10 @@ static enum phase_result note_overrun(struct rollout *r, enum phase_result resul
 {
 	const uint64_t usec = r->now_usec - r->paused_usec;
 
-	if (result == PHASE_FAILED && r->freezes && !r->cancelled && usec >= r->freeze_usec)
+	if (result == PHASE_FAILED && r->freezes && !r->cancelled && usec >= r->freeze_usec) {
 		r->overrun_usec = usec;
+		r->overran = true;
+	}
 	return result;
 }
 

@@ -6,6 +6,7 @@
 
 #include "lib/model/rules/pauses.h"
 
+#define ROUNDS_BEFORE_REFUSAL 3
 #define ROUND_LONG_USEC 2000000U
 
 /* A snapshot does not change, so its final pass is its only one. */
@@ -52,7 +53,10 @@ static bool may_shorten(const struct rollout *r, uint64_t took, uint64_t previou
 {
 	if (r->rounds - r->repeats >= ROUNDS_MAX || took <= ROUND_SHORT_USEC)
 		return false;
-	if (r->rounds == 1 && freezes_estimate_usec(r, took) <= r->freeze_usec)
+	/* The second round reads again what was written just before the first. */
+	if (r->estimate_usec > r->freeze_usec && r->rounds - r->repeats < ROUNDS_BEFORE_REFUSAL)
+		return true;
+	if (r->rounds == 1)
 		return pauses_is_shorter(freezes_last_usec(r), took);
 	return pauses_is_shorter(took, previous);
 }
@@ -73,6 +77,7 @@ static bool end_round(struct rollout *r)
 		r->repeats += repeat;
 		return repeat;
 	}
+	r->estimate_usec = freezes_estimate_usec(r, took);
 	return may_shorten(r, took, previous);
 }
 
@@ -80,10 +85,9 @@ static bool end_round(struct rollout *r)
 static enum phase_result end_rounds(struct rollout *r)
 {
 	const uint64_t took = r->previous_round_usec;
-	const uint64_t estimate = took == UINT64_MAX ? 0 : freezes_estimate_usec(r, took);
 
-	if (estimate > r->freeze_usec)
-		return freezes_refuse(r, estimate);
+	if (r->estimate_usec > r->freeze_usec)
+		return freezes_refuse(r, r->estimate_usec);
 	if (r->rounds > 1 && took > ROUND_LONG_USEC && took != UINT64_MAX)
 		announce_pause(r, took);
 	for (size_t i = 0; i < r->n_moves; i++)

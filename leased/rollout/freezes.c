@@ -111,11 +111,31 @@ enum phase_result freezes_refuse(struct rollout *r, uint64_t usec)
 static void set_pause(struct volume_pause **pause, const struct rollout *r, uint64_t usec,
 		      bool refused)
 {
-	const struct volume_pause next = { usec - usec % USEC_PER_MS, r->head->open->since,
-					   refused };
+	const struct volume_pause next = { .took = usec - usec % USEC_PER_MS,
+					   .at = r->head->open->since,
+					   .refused = refused,
+					   .overran = refused && r->overran };
 
 	volume_pause_free(*pause);
 	*pause = codec_copy(&volume_pause_schema, &next);
+}
+
+/* A freeze also lasts until its limit if a machine hangs, so a single one that was estimated to be
+ * much shorter says nothing about the volume. */
+static bool is_volume_too_slow(const struct rollout *r)
+{
+	return !r->overran || r->estimate_usec > r->freeze_usec / 2;
+}
+
+static void record_overrun(struct volume_pause **pause, const struct rollout *r)
+{
+	if (is_volume_too_slow(r) || (*pause && (*pause)->overran)) {
+		set_pause(pause, r, r->overrun_usec, true);
+		return;
+	}
+	if (!*pause)
+		*pause = codec_new(&volume_pause_schema);
+	(*pause)->overran = true;
 }
 
 /* Only the slowest volume gets a refusal, so that the others can have their standbys without it. It
@@ -132,7 +152,8 @@ void freezes_record(const struct rollout *r, struct head *head)
 
 		if (!record)
 			continue;
-		if (move->kept && move->survey.standby)
+		/* A backup brings no images to the standby, so it must not postpone a refresh. */
+		if (move->kept && move->survey.standby && !backup)
 			set_pause(&record->standby_pause, r,
 				  pauses_recorded_usec(record->standby_pause, usec), false);
 		if (move->kept && backup)
@@ -140,9 +161,9 @@ void freezes_record(const struct rollout *r, struct head *head)
 		if (!r->overrun_usec || move != slowest(r) ||
 		    r->overrun_usec < (record->max_pause ?: FREEZE_USEC))
 			continue;
-		if (backup)
+		if (backup && is_volume_too_slow(r))
 			set_pause(&record->backup_pause, r, r->overrun_usec, true);
-		else if (move->survey.standby)
-			set_pause(&record->standby_pause, r, r->overrun_usec, true);
+		else if (!backup && move->survey.standby)
+			record_overrun(&record->standby_pause, r);
 	}
 }

@@ -379,12 +379,14 @@ struct rollout {
 	int repeats; /* those that followed a pass that ended early */
 	/* When the current round began, and how long the previous one took. */
 	uint64_t round_usec, previous_round_usec;
-	bool freezes;	       /* the captures need a freeze */
-	uint64_t freeze_usec;  /* its limit */
-	uint64_t overrun_usec; /* what it would take or has taken, if that is more; otherwise 0 */
-	char *taken;	       /* when they were made; RFC 3339 */
-	bool copy_ended;       /* agentd has reported the end of a step of a copy */
-	int adopted_driver;    /* enum volume_driver of the copy that is adopted */
+	bool freezes;		/* the captures need a freeze */
+	uint64_t freeze_usec;	/* its limit */
+	uint64_t estimate_usec; /* of the freeze, from the last round that was finished */
+	bool overran;		/* the freeze has ended at its limit */
+	uint64_t overrun_usec;	/* what it would take or has taken, if that is more; otherwise 0 */
+	char *taken;		/* when they were made; RFC 3339 */
+	bool copy_ended;	/* agentd has reported the end of a step of a copy */
+	int adopted_driver;	/* enum volume_driver of the copy that is adopted */
 	int64_t adopted_epoch; /* of the adopted snapshot, if the volume descends from it; else 0 */
 	bool adopts_in_place;  /* that copy is a snapshot, which agentd promotes */
 	/* When the old instances were drained or frozen, had stopped, and the final pass began. */

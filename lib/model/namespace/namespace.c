@@ -111,6 +111,8 @@ static const struct codec_schema gap_schema = SCHEMA(gap);
 static const struct codec_field volume_pause_fields[] = {
 	PAUSE_FIELD(struct volume_pause, took, "if it was refused: what it would have taken"),
 	FIELD(struct volume_pause, at, CODEC_STRING, .max = 40, .note = "when its deploy began"),
+	FIELD(struct volume_pause, overran, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the last freeze has ended at its limit"),
 	FIELD(struct volume_pause, refused, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the freeze may not last that long"),
 	FIELD_END,

@@ -74,6 +74,7 @@ struct volume_pause {
 	uint64_t took; /* µs; with `refused`, what it would have taken */
 	char *at;      /* when its deploy began; RFC 3339 */
 	bool refused;  /* the copy has failed, because the freeze may not last that long */
+	bool overran;  /* the last freeze has ended at its limit */
 };
 /* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
  * per machine. The record is kept even after the service that mounts the volume is removed. */

@@ -125,10 +125,11 @@ struct volume_listed {
 	bool marks;	/* the machine records ages and marks, and can read a replaced copy */
 	bool continues; /* it takes `exported`, `max_pause` and `offsite` in an order */
 	int64_t free_bytes;	  /* space for new volumes; -1: unknown */
-	int64_t superseded_bytes; /* the part of it that superseded standbys must give up first */
-	int64_t disk_bytes; /* the size of that disk; 0: not known */
+	int64_t superseded_bytes; /* the part of it that is free only once superseded standbys are
+				     deleted */
+	int64_t disk_bytes;	  /* the size of that disk; 0: not known */
 	int64_t pool_bytes;	  /* free space for the driver btrfs; -1: see `pool_problem` */
-	int64_t pool_disk_bytes; /* the size of the pool; 0: not known */
+	int64_t pool_disk_bytes;  /* the size of the pool; 0: not known */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
 	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
 	char *hint;	    /* next step for `problem` */
@@ -149,18 +150,18 @@ struct volume_order {
 	/* Generation of the volume on this machine: for clone the original, for receive a similar
 	 * copy that shortens the first pass; 0: none. */
 	int64_t basis;
-	bool native;	    /* the passes are btrfs streams */
-	bool guarded;	    /* see struct volume_copy */
-	bool disposable;    /* a failed deploy removes it even if a container has run on it */
-	bool resumable;	    /* for receive: see struct volume_copy; for abort: such a copy stays */
-	bool fits;	    /* it has room beside the machine's superseded standbys */
-	int64_t needed_bytes; /* the room that it takes, for which old images are deleted */
-	bool exported;	    /* for keep: the standby is about to be exported */
-	bool offsite;	    /* for guard: the capture also leaves the mark of a backup */
-	uint64_t max_pause; /* for freeze: µs; 0: FREEZE_USEC */
-	bool create;	    /* for provide: it may not exist yet */
-	bool input;	    /* for adopt: the data is an archive from the operator */
-	bool promote;	    /* for adopt: the copy is a snapshot, and becomes the volume */
+	bool native;	 /* the passes are btrfs streams */
+	bool guarded;	 /* see struct volume_copy */
+	bool disposable; /* a failed deploy removes it even if a container has run on it */
+	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
+	bool fits;	 /* it has room beside the machine's superseded standbys */
+	int64_t needed_bytes;	     /* the room that it takes, for which old images are deleted */
+	bool exported;		     /* for keep: the standby is about to be exported */
+	bool offsite;		     /* for guard: the capture also leaves the mark of a backup */
+	uint64_t max_pause;	     /* for freeze: µs; 0: FREEZE_USEC */
+	bool create;		     /* for provide: it may not exist yet */
+	bool input;		     /* for adopt: the data is an archive from the operator */
+	bool promote;		     /* for adopt: the copy is a snapshot, and becomes the volume */
 	struct capture *capture;     /* the copy becomes a snapshot */
 	struct data_age *age;	     /* of its data; NULL: not known */
 	struct capture_marks *marks; /* those of the copy that it succeeds, or NULL */
@@ -203,7 +204,7 @@ struct volume_step {
 	int state;	       /* enum step_state */
 	char *reason;	       /* set in VOLUME_STEP_FAILED */
 	char *hint;	       /* next step for `reason`, or NULL */
-	char *warning; /* adopt: about the room that is left, or NULL */
+	char *warning;	       /* adopt: about the room that is left, or NULL */
 	struct ticket *ticket; /* receive: set in VOLUME_STEP_DONE */
 	int64_t done_bytes;    /* send, adopt: bytes sent so far */
 	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */

@@ -132,14 +132,11 @@ static const struct move_site *standby_site(const struct choice *choice, const s
 }
 
 /* Places the copy as the volume's next standby, and returns true, if that has room. */
-static bool place_as_standby(struct choice *choice, const struct head *head,
-			     const struct move_survey *home)
+static bool place_as_standby(struct choice *choice, const struct move_survey *home,
+			     const struct move_site *site)
 {
-	const struct move_site *site = standby_site(choice, head, home);
 	struct move_survey survey = *home;
 
-	if (!site)
-		return false;
 	survey.to = site->member->id;
 	survey.target = site->listed;
 	survey.standby = true;
@@ -147,6 +144,37 @@ static bool place_as_standby(struct choice *choice, const struct head *head,
 		return false;
 	choice->placed[choice->n_placed++] = survey;
 	return true;
+}
+
+/* The standbys of one machine's volumes must keep showing one instant, so all are refreshed or
+ * none, including those of volumes that the backup leaves out. */
+static void place_standbys(struct choice *choice, const struct head *head, const char *machine)
+{
+	const size_t before = choice->n_placed;
+
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *record = &head->volumes[i];
+		struct move_survey home = { .role = ROLE_SNAPSHOT };
+		const struct move_site *site = NULL;
+
+		if (!streq(record->machine, machine) || record->mode == VOLUME_SHARED)
+			continue;
+		if (survey_at_home(choice, head, record->name, &home))
+			site = standby_site(choice, head, &home);
+		if (site ? !place_as_standby(choice, &home, site)
+			 : strv_count(record->standbys) > 0) {
+			choice->n_placed = before;
+			return;
+		}
+	}
+}
+
+static bool is_placed(const struct choice *choice, const char *volume)
+{
+	for (size_t i = 0; i < choice->n_placed; i++)
+		if (streq(choice->placed[i].volume, volume))
+			return true;
+	return false;
 }
 
 static bool place_at_home(struct choice *choice, const struct move_survey *home)
@@ -157,11 +185,12 @@ static bool place_at_home(struct choice *choice, const struct move_survey *home)
 	return true;
 }
 
-/* If one volume lacks room, all standbys are refreshed, so that they keep showing one instant.
- * A machine's own volumes get its room before the snapshots of other machines do. */
+/* If one volume lacks room, the standbys are used. A machine's own volumes get its room before the
+ * snapshots of other machines do. */
 static int place_all(struct choice *choice, const struct head *head, struct move_survey *homes,
 		     size_t count, struct failure *failure)
 {
+	_cleanup_(strv_freep) char **machines = NULL;
 	size_t n_left = 0;
 
 	while (choice->n_placed < count && place_at_home(choice, &homes[choice->n_placed]))
@@ -170,7 +199,12 @@ static int place_all(struct choice *choice, const struct head *head, struct move
 		return 0;
 	choice->n_placed = 0;
 	for (size_t i = 0; i < count; i++)
-		if (!place_as_standby(choice, head, &homes[i]) && !place_at_home(choice, &homes[i]))
+		if (!strv_contains(machines, homes[i].from)) {
+			strv_push(&machines, xstrdup(homes[i].from));
+			place_standbys(choice, head, homes[i].from);
+		}
+	for (size_t i = 0; i < count; i++)
+		if (!is_placed(choice, homes[i].volume) && !place_at_home(choice, &homes[i]))
 			homes[n_left++] = homes[i];
 	for (size_t i = 0; i < n_left; i++) {
 		const struct move_survey best = best_site(choice, &homes[i]);
@@ -189,7 +223,8 @@ int move_choose_sites(const struct head *head, char *const *volumes,
 {
 	const size_t n_volumes = strv_count(volumes);
 	_cleanup_free_ struct move_survey *homes = xcalloc(n_volumes + 1, sizeof(*homes));
-	_cleanup_free_ struct move_survey *placed = xcalloc(n_volumes + 1, sizeof(*placed));
+	_cleanup_free_ struct move_survey *placed =
+		xcalloc(n_volumes + head->n_volumes + 1, sizeof(*placed));
 	struct choice choice = { cluster->machines, cluster->n_machines, cluster->offsite, placed,
 				 0 };
 	size_t n_homes = 0;

@@ -22,7 +22,7 @@ struct move_cluster {
 /* These are the fields of struct capture_request. */
 struct move_sites {
 	struct pairs sites;
-	char **standbys;
+	char **standbys; /* may have further volumes, whose standbys belong to the same instant */
 };
 void move_sites_clear(struct move_sites *sites);
 

@@ -1,5 +1,6 @@
 /* Leaves the removed namespaces out of a check, except those that another answer names. */
 #include "lib/model/recovery/offsite.h"
+#include "lib/model/recovery/unfinished.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define PRESENT_USEC 400000ULL /* without an answer, all namespaces are read */

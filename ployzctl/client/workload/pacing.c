@@ -5,6 +5,10 @@
 #include "lib/model/rules/pauses.h"
 
 #define SECOND_USEC 1000000ULL
+/* A refusal has frozen nothing, so the next attempt need only keep the disk mostly idle. It comes
+ * after this time, or after this multiple of the estimate. */
+#define REFUSAL_USEC (3600 * SECOND_USEC)
+#define REFUSAL_FACTOR 30
 
 static uint64_t every_of(const struct timetable_row *row)
 {
@@ -14,14 +18,19 @@ static uint64_t every_of(const struct timetable_row *row)
 uint64_t pacing_delay_usec(const struct timetable_row *row, const struct head *head,
 			   const struct head_volume *volume)
 {
-	if (!volume->standby_pause || !streq(row->name, PROTECT_STANDBY))
+	const struct volume_pause *pause = volume->standby_pause;
+	uint64_t usec = 0;
+
+	if (!pause || !streq(row->name, PROTECT_STANDBY))
 		return 0;
-	return pauses_interval_usec(head, volume->standby_pause->took, every_of(row)) -
-	       every_of(row);
+	usec = pauses_interval_usec(head, pause->took, every_of(row));
+	if (pause->refused && !pause->overran)
+		usec = MIN2(usec, MAX2(REFUSAL_USEC, REFUSAL_FACTOR * pause->took));
+	return usec - MIN2(usec, every_of(row));
 }
 
-/* Takes the run that is nearest to the end of the interval. A refresh that seems to lie in the
- * future was dated by a wrong clock. */
+/* A run does not wait if the interval ends nearer to it than to the next run. A refresh that seems
+ * to lie in the future was dated by a wrong clock. */
 bool pacing_waits(const struct timetable_row *row, const struct head *head,
 		  const struct head_volume *volume, uint64_t now_usec)
 {
@@ -102,7 +111,7 @@ static const struct timetable_row *schedule_of(const struct timetable *timetable
 	return row && !timetable_is_paused(row) ? row : NULL;
 }
 
-/* A pause is long if it would exceed the budget in one period, however rare the refreshes are. */
+/* A single pause that exceeds the budget is notable also if the refreshes are rare. */
 static bool is_notable(const struct timetable_row *row, const struct head *head,
 		       const struct head_volume *volume)
 {

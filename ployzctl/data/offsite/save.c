@@ -199,6 +199,20 @@ static int read_revision(struct work *work)
 	return code;
 }
 
+/* Standbys are only refreshed together. The caller owns the list. */
+static char **captured_volumes(const struct work *work, const char *only)
+{
+	char **volumes = only ? NULL : strv_copy(work->volumes);
+
+	if (only)
+		strv_push(&volumes, xstrdup(only));
+	if (only && !strv_contains(work->sites.standbys, only))
+		return volumes;
+	for (char **volume = work->sites.standbys; volume && *volume; volume++)
+		strv_push_unique(&volumes, xstrdup(*volume));
+	return volumes;
+}
+
 /* Reads the revision, and takes a snapshot of the volumes. The snapshot is refused if the namespace
  * has another revision, so the saved manifest is the one that has written the data. `only` is one
  * volume, or NULL for all. Returns the exit code. */
@@ -206,7 +220,6 @@ static int capture(struct work *work, char *only)
 {
 	struct ployzctl *ctl = work->saving->ctl;
 	_cleanup_free_ char *id = id_new();
-	char *one[] = { only, NULL };
 	struct waiting waiting = { 0 };
 	unsigned attempts = 0;
 	int code = 0;
@@ -218,6 +231,7 @@ static int capture(struct work *work, char *only)
 						  .name = work->name,
 						  .backup = true };
 		struct deploy_request request = { .ns = (char *)work->ns, .capture = &wanted };
+		_cleanup_(strv_freep) char **volumes = NULL;
 		struct submitted submitted;
 
 		code = read_revision(work);
@@ -225,7 +239,7 @@ static int capture(struct work *work, char *only)
 			code = survey_volumes(work);
 		if (code || !work->volumes)
 			return code;
-		wanted.volumes = only ? one : work->volumes;
+		wanted.volumes = volumes = captured_volumes(work, only);
 		wanted.sites = work->sites.sites;
 		wanted.standbys = work->sites.standbys;
 		strv_free(work->marked);

@@ -91,7 +91,9 @@ static int report_problems(const struct inventory *inventory)
 			note_own_writes(item);
 		} else if (item->copy && item->state == ITEM_PARTIAL) {
 			note_partial(item);
-		} else if (item->copy && item->state == ITEM_STANDBY && item->copy->capture->held) {
+		} else if (item->copy && item->state == ITEM_STANDBY && item->head &&
+			   ancestry_is_held(head_volume(item->head, item->volume, NULL),
+					    item->copy)) {
 			note_held(item);
 		}
 	}

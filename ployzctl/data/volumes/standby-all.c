@@ -34,7 +34,7 @@ static int take_site(const struct standby_site *site, struct pairs *chosen)
 	return 0;
 }
 
-/* Returns the schedule whose time has started this command, or NULL. */
+/* Returns the schedule that runs this command because it is due; NULL also for `schedule run`. */
 static const struct timetable_row *paced_schedule(const struct ployzctl *ctl,
 						  const struct timetable *timetable)
 {
