@@ -50,7 +50,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.machine }} is 90 % full; run `ployzctl image prune`."
+          summary: "The disk of {{ $labels.machine }} is 90 % full; run `ployzctl doctor` to see what takes the room."
       - alert: PloyzStoreDown
         expr: ployz_store_up == 0
         for: 2m

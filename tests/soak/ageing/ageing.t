@@ -91,7 +91,7 @@ has_run() { # has_run SCHEDULE: whether it has run again after the set-up, and h
 
 [ "$ROUNDS" -ge 2 ] || bail "cannot run $ROUNDS rounds: the middle needs at least 2"
 unset http_proxy https_proxy HTTPS_PROXY all_proxy ALL_PROXY
-export PLOYZ_IMAGE_WAIT=30s PLOYZ_FORGET_AFTER=1m
+export PLOYZ_IMAGE_WAIT=30s
 cluster_begin
 disks_watch
 publish base 0
