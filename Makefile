@@ -24,7 +24,7 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, volume-memory, offsite, plan, scale, ship, status, instructions or release;
+#                        branch, freeze, standby, volume-memory, offsite, plan, scale, ship, status, instructions or release;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-rivals    take Ployz, Nomad and Swarm through the same failures, and compare the failed requests and the
 #                        times; ROUNDS=3; SYSTEMS= and EVENTS= select some
@@ -295,7 +295,7 @@ bench-rivals:
 	@$(MAKE) --no-print-directory --silent $(PARALLEL) TERSE=yes all $(BUILD)/tests/lib/rivals/service
 	@BUILD=$(BUILD) tests/bench/rivals
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship release,$*),example) \
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch standby ship release,$*),example) \
 		$(filter offsite ship,$*)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*

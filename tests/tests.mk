@@ -121,6 +121,9 @@ need-dist: need-system
 	@BUILD=$(BUILD) KIND=test debian/dist "$$(dpkg --print-architecture)"
 	@for release in 12 13 testing; do BUILD=$(BUILD) tests/setup/tree server $$release >/dev/null || exit; done
 
+need-optimised-%:
+	@BUILD=$(BUILD) OPTIMISED=yes tests/release/build $* $(PARALLEL)
+
 need-release-%: need-system
 	@. tests/lib/nats.sh && debian/fetch-nats-server "$$NATS_NEWER" >/dev/null
 	@BUILD=$(BUILD) tests/release/build $* $(PARALLEL)

@@ -114,6 +114,11 @@ migrate | transactions that the move loses | {lost} | none may be lost
 branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
 branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
 freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
+standby | what a standby's machine writes to refresh a PostgreSQL of 2 GB | {written_mb} MB | the blocks that have changed: {changed_mb} MB | written_mb / changed_mb
+standby | what it reads for that refresh | | the release dfb963e9 | read_of_release | at most 0.1
+standby | the time of a refresh of 100,000 unchanged files | | the release dfb963e9 | files_of_release | at most 0.2
+standby | the time for which `protect` freezes that PostgreSQL, on a slow disk | {frozen_pct:2} % | from 0.2 to 0.4 % | frozen_pct / 0.4 | at most 1
+standby | freezes that fail on that disk | {failed_freezes} | none may fail
 offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
 offsite | the same, beside its limit | {backup_ms / 1000:1} s | at most {(1.5 * restic_ms + snapshot_ms) / 1000:1} s | backup_ms / (1.5 * restic_ms + snapshot_ms) | at most 1
 offsite | the bytes that this backup adds | | the bytes that have changed | bytes_ratio | at most 2
