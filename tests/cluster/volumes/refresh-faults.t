@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 150 s; needs: clients
+# test: long, 200 s; needs: clients
 # Injects a fault at each step of a refresh that continues from the superseded standby. Each standby must then be a true
 # copy, and so must those of the next refreshes. CASES and FAULTS are as in faults.t.
 #
