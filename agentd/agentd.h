@@ -101,20 +101,6 @@ void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns);
 void list_instances(const struct agentd *agentd, const char *ns, struct instance **instances,
 		    size_t *count);
 
-/* --- usage.c */
-typedef void (*usage_fn)(const struct machine_usage *usage, void *userdata);
-/* Measures the machine, and the instances of `request`, or all if that is NULL. It may call `fn`
- * before it returns. */
-void usage_measure(struct agentd *agentd, const struct usage_request *request, usage_fn fn,
-		   void *userdata);
-void usage_serve(struct bus_call *call, void *request, void *userdata);
-
-/* --- usage-read.c: both leave a value unchanged if it is not accounted for */
-/* Reads the engine's statistics of a container. */
-void usage_read_container(const json_t *stats, struct resource_use *usage);
-/* Reads the machine's counters from proc/ and sys/ below `root`. */
-void usage_read_machine(const char *root, struct resource_use *usage);
-
 /* --- obstacles.c */
 /* Fills `obstacles` and `unenforced`. */
 void obstacles_list(const struct agentd *agentd, struct agent_listed *listed);
@@ -158,6 +144,8 @@ struct agentd {
 	struct queries *queries;
 	struct trial *trial; /* NULL: the firewall is not being tested */
 	struct images *images;
+	/* images.c sets it for stored.c, which is below it. */
+	bool (*uses_image)(const struct images *images, const struct stored_image *image);
 	struct old_images *old_images;
 	struct image_ids image_ids;
 	struct tickets *tickets;

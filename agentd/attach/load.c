@@ -86,7 +86,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(load, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
-	stored_mark_brought(load->client->agentd, seen->digest);
+	old_images_note_brought(load->client->agentd->old_images, seen->digest);
 	close(fd_steal(&load->file));
 	r = stored_flush(load->client->agentd, load->name, on_flushed, load, &load->flush);
 	if (r < 0)

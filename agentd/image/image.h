@@ -1,5 +1,5 @@
 /* Pulls images from registries, and copies them between machines. It may use engine/, output/,
- * network/, instance/, stream/ and lib/. */
+ * locks/, network/, instance/, stream/ and lib/. */
 #ifndef PLOYZ_AGENTD_IMAGE_H
 #define PLOYZ_AGENTD_IMAGE_H
 
@@ -36,7 +36,7 @@
 #define COPY_CONNECTIONS_MAX 256
 #define COPY_CONFIG_MAX (1024 * 1024) /* maximum size of an image configuration */
 #define COPY_LAYERS_MAX 1000
-#define COPY_IMAGES_MAX 500	       /* maximum number of local images searched for layers */
+#define COPY_IMAGES_MAX 500 /* maximum number of local images searched for layers */
 
 struct agentd;
 
@@ -47,8 +47,6 @@ void images_free(struct images *images);
 void images_prepare(struct images *images, const struct agent_prepare *order,
 		    struct bus_call *call);
 void images_forget(struct images *images, const char *ns);
-/* Whether an open deploy has asked for the image, or it is being copied to or from here. */
-bool images_are_using(const struct images *images, const struct stored_image *image);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 
@@ -62,7 +60,8 @@ void stored_mark_brought(const struct agentd *agentd, const char *id);
 bool stored_is_marked(const struct agentd *agentd, const char *id);
 /* Removes the marks of the images that something else has deleted. */
 void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_images *list);
-/* `failure` may be NULL. The callback may take the list's contents. The survey is freed after it. */
+/* `failure` may be NULL. The callback may take the list's contents. The survey is freed after it.
+ */
 typedef void (*stored_fn)(const struct failure *failure, struct stored_images *list,
 			  void *userdata);
 /* Lists the images, and deletes the one with the id `doomed` unless that is NULL. */
@@ -75,7 +74,8 @@ struct stored_flush;
 int stored_flush(const struct agentd *agentd, const char *image, flush_fn fn, void *userdata,
 		 struct stored_flush **ret);
 void stored_flush_free(struct stored_flush *flush);
-/* Serves image.list and image.remove. */
+
+/* --- stored-serve.c: serves image.list and image.remove */
 void stored_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- image-read.c (pure) */
@@ -162,9 +162,9 @@ void image_lookup_cancel(struct image_lookup *lookup);
 struct pull_layers {
 	struct map map; /* layer → struct pull_layer */
 	char *error;
-	char *digest; /* what the tag meant in the registry, if the engine has printed it */
+	char *digest;	   /* what the tag meant in the registry, if the engine has printed it */
 	bool brings_layer; /* the engine lacks a layer */
-	bool unchanged; /* the engine has had the image */
+	bool unchanged;	   /* the engine has had the image */
 };
 void pull_line(struct pull_layers *layers, const char *line, size_t size);
 void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total);
@@ -198,7 +198,8 @@ struct copy;
 /* `progress` is called when data arrives. `done` is called once: with an error, or with NULL after
  * the engine has loaded the image (without a tag). Neither callback is called before this function
  * returns. */
-struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, enum room_claim claim, loop_fn progress,
+struct copy *copy_new(struct agentd *agentd, const char *id, const char *from,
+		      enum room_claim claim, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata);
 /* Returns the engine's id of the loaded image, borrowed. */
 const char *copy_loaded(const struct copy *copy);

@@ -63,14 +63,6 @@ struct images {
 	struct map jobs; /* <ns>/<deploy>/<pull>/<image> */
 };
 
-struct images *images_new(struct agentd *agentd)
-{
-	struct images *images = xcalloc(1, sizeof(*images));
-
-	images->agentd = agentd;
-	return images;
-}
-
 static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
 {
 	if (job->copy)
@@ -180,7 +172,8 @@ static void forget_jobs(struct images *images, const char *ns, const char *kept)
 	}
 }
 
-bool images_are_using(const struct images *images, const struct stored_image *image)
+/* Whether an open deploy has asked for the image, or it is being copied to or from here. */
+static bool uses_image(const struct images *images, const struct stored_image *image)
 {
 	const struct exports *exports = images->agentd->exports;
 
@@ -197,6 +190,15 @@ bool images_are_using(const struct images *images, const struct stored_image *im
 		if (exports_have(exports, *alias))
 			return true;
 	return exports_have(exports, image->id);
+}
+
+struct images *images_new(struct agentd *agentd)
+{
+	struct images *images = xcalloc(1, sizeof(*images));
+
+	images->agentd = agentd;
+	agentd->uses_image = uses_image;
+	return images;
 }
 
 void images_forget(struct images *images, const char *ns)
@@ -377,7 +379,7 @@ static void note_arrival(struct image_job *job, const struct image_seen *seen)
 			stored_mark(agentd, NULL, seen->digest);
 		return;
 	}
-	stored_mark_brought(agentd, seen->digest);
+	old_images_note_brought(agentd->old_images, seen->digest);
 	if (job->claim == CLAIM_SPARE)
 		old_images_note_committed(agentd->old_images, seen->digest);
 }

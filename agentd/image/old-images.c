@@ -301,6 +301,7 @@ bool old_images_make_room(struct old_images *old, int64_t bytes, enum room_claim
 
 void old_images_note_brought(struct old_images *old, const char *id)
 {
+	stored_mark_brought(old->agentd, id);
 	map_remove(&old->committed, id);
 	if (!old->brought_usec)
 		old->brought_usec = boot_now_usec();

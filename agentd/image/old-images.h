@@ -56,7 +56,7 @@ struct old_images *old_images_new(struct agentd *agentd);
 void old_images_free(struct old_images *old);
 /* Call it once a second. */
 void old_images_poll(struct old_images *old);
-/* These take the engine's id. */
+/* These take the engine's id. The first one also marks the image. */
 void old_images_note_brought(struct old_images *old, const char *id);
 void old_images_note_committed(struct old_images *old, const char *id);
 /* Has the totals renewed soon. */

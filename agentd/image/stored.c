@@ -135,7 +135,6 @@ void stored_mark_brought(const struct agentd *agentd, const char *id)
 	if (!has_mark(agentd, id, ""))
 		write_mark(agentd, id, BROUGHT);
 	write_mark(agentd, id, "");
-	old_images_note_brought(agentd->old_images, id);
 }
 
 bool stored_is_marked(const struct agentd *agentd, const char *id)
@@ -188,6 +187,11 @@ static struct stored_image *find(const struct stored_survey *survey, const char 
 			return image;
 	}
 	return NULL;
+}
+
+static bool is_in_use(const struct agentd *agentd, const struct stored_image *image)
+{
+	return agentd->uses_image(agentd->images, image);
 }
 
 /* --- deletion */
@@ -252,7 +256,7 @@ static void delete_next(struct stored_survey *survey)
 				    name)
 			: xasprintf("/images/%s?noprune=1", name);
 
-	if (image->used || images_are_using(survey->agentd->images, image))
+	if (image->used || is_in_use(survey->agentd, image))
 		fail(survey, FAILURE_REFUSED, "run `ployzctl image ls`",
 		     "a container, a deploy or another image uses it");
 	else
@@ -315,7 +319,7 @@ static void add_image(struct stored_survey *survey, const char *id, const json_t
 			strv_push(&image->tags, xstrdup(json_string_value(tag)));
 	image->aliases = image_ids_aliases(&survey->agentd->image_ids, id);
 	image->brought = image->idle_s != USAGE_UNKNOWN && has_mark(survey->agentd, id, BROUGHT);
-	image->used = images_are_using(survey->agentd->images, image);
+	image->used = is_in_use(survey->agentd, image);
 }
 
 static void on_images(const struct engine_answer *answer, void *userdata)
@@ -372,37 +376,4 @@ void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_im
 		remove_mark(agentd, entry->d_name, BROUGHT);
 		remove_mark(agentd, entry->d_name, "");
 	}
-}
-
-/* --- the requests */
-
-static void on_listed(const struct failure *failure, struct stored_images *list, void *call)
-{
-	if (failure)
-		bus_call_fail(call, failure);
-	else
-		bus_call_ok(call, list);
-}
-
-static void on_removed(const struct failure *failure, _unused_ struct stored_images *list,
-		       void *call)
-{
-	const struct image_ref *request = bus_call_request(call);
-
-	if (!failure)
-		log_notice("image %s deleted by operator %s", request->id,
-			   request->operator_ ? request->operator_ : "-");
-	on_listed(failure, NULL, call);
-}
-
-void stored_serve(struct bus_call *call, void *request, void *userdata)
-{
-	struct agentd *agentd = userdata;
-
-	if (bus_call_subject(call) == SUBJECT_IMAGE_LIST) {
-		stored_survey_new(agentd, NULL, on_listed, call);
-		return;
-	}
-	old_images_recount(agentd->old_images);
-	stored_survey_new(agentd, ((const struct image_ref *)request)->id, on_removed, call);
 }

@@ -46,10 +46,11 @@ void memory_watch_check(const struct memory_watch *watch, struct problem_list *l
 	if (watch->state == MEMORY_GOOD)
 		return;
 	text = memory_text(&watch->figures, watch->usage);
-	problem = problem_add(list, PROBLEM_MEMORY_LOW, NULL,
-			      next_step_new("run `ployzctl top`, and move a service with `ployzctl "
-					    "migrate`, or give the machine more memory"),
-			      "%s", text);
+	problem = problem_add(
+		list, PROBLEM_MEMORY_LOW, NULL,
+		next_step_new("run `ployzctl top`, and move a service with `ployzctl "
+			      "migrate NS/SERVICE --to MACHINE`, or give the machine more memory"),
+		"%s", text);
 	problem->advisory = true;
 	problem->severity = watch->state == MEMORY_EXHAUSTED;
 }

@@ -1,5 +1,6 @@
-/* The health checks that detect external changes to the engine and the kernel. It may use engine/,
- * facts/, network/, volume/, instance/, transfer/ and lib/. */
+/* The health checks that detect external changes to the engine and the kernel, and the usage of
+ * resources. It may use engine/, facts/, network/, volume/, instance/, image/, transfer/ and
+ * lib/. */
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
@@ -8,6 +9,7 @@
 #include "agentd/instance/instance.h"
 #include "agentd/network/network.h"
 #include "lib/daemon/health.h"
+#include "lib/model/cluster/usage.h"
 #include "lib/ployz.h"
 
 /* Durations are measured in polls (one per second), so that time during which agentd is suspended
@@ -69,5 +71,19 @@ struct bridge_watch {
 void bridge_watch_poll(struct agentd *agentd);
 void bridge_watch_check(struct agentd *agentd, struct problem_list *list);
 void bridge_watch_clear(struct bridge_watch *watch);
+
+/* --- usage.c */
+typedef void (*usage_fn)(const struct machine_usage *usage, void *userdata);
+/* Measures the machine, and the instances of `request`, or all if that is NULL. It may call `fn`
+ * before it returns. */
+void usage_measure(struct agentd *agentd, const struct usage_request *request, usage_fn fn,
+		   void *userdata);
+void usage_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- usage-read.c: both leave a value unchanged if it is not accounted for */
+/* Reads the engine's statistics of a container. */
+void usage_read_container(const json_t *stats, struct resource_use *usage);
+/* Reads the machine's counters from proc/ and sys/ below `root`. */
+void usage_read_machine(const char *root, struct resource_use *usage);
 
 #endif

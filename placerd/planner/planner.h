@@ -33,7 +33,6 @@ struct plan_input {
 	uint64_t sequence;		/* sequence of the last commit, or 0 */
 	const struct manifest *before;	/* committed manifest; NULL if not in the store */
 	const struct policy *policy;	/* the namespace's policy; NULL for the defaults */
-	bool for_good; /* as in struct plan_request */
 	const struct namespace_view *others;
 	size_t n_others;
 	const struct machine_view *machines; /* members that take part in deploys */
@@ -47,8 +46,8 @@ struct plan_input {
 	const struct fill *fills;
 	size_t n_fills;
 	const struct offsite_state *offsite; /* this field and the next: see struct copy_search */
-	bool offsite_unknown;
-	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
+	bool offsite_unknown, for_good;	     /* the second as in struct plan_request */
+	const struct assumptions *assumed;   /* may be NULL; the caller applies its policy */
 	char *const *pull; /* the last three fields are those of struct plan_request */
 	const struct failover_terms *failover;
 	const struct takeover *takeover;
