@@ -108,7 +108,7 @@ static void read_history(struct store_read *read, const char *subject)
 {
 	const struct cluster *cluster = begin_read(read);
 
-	for (size_t i = 0; i < cluster->n_log; i++)
+	for (size_t i = cluster->n_dropped; i < cluster->n_log; i++)
 		if (streq(cluster->log[i].subject, subject))
 			add_entry(read, cluster, i + 1);
 }

@@ -80,6 +80,7 @@ struct plan *placer_plan(const struct cluster *cluster, const struct plan_reques
 		.fills = request->fills,
 		.n_fills = request->n_fills,
 		.pull = request->pull,
+		.for_good = request->for_good,
 		.failover = request->failover,
 		.takeover = request->takeover,
 	};

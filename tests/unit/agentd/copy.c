@@ -432,7 +432,8 @@ static void offer(void *userdata)
 	bus_answer_fn fn = request->fn;
 	void *data = request->userdata;
 
-	exports_offer(source.agentd.exports, request->id, offered);
+	exports_offer(source.agentd.exports, &(struct image_offer){ .digest = request->id },
+		      offered);
 	if (offered->address) {
 		uint16_t port = (uint16_t)atoi(strrchr(offered->address, ':') + 1);
 
@@ -515,8 +516,8 @@ static void try_row(const struct row *row)
 	offers = loads = flushes.count = 0;
 	result.ended = false;
 	relay_start(row->faults, ARRAY_SIZE(row->faults));
-	copy = copy_new(&target.agentd, row->id ? row->id : image.id, "m1", on_progress, on_done,
-			NULL);
+	copy = copy_new(&target.agentd, row->id ? row->id : image.id, "m1", CLAIM_ORDINARY,
+			on_progress, on_done, NULL);
 	run_until(&result.ended);
 	copy_sum(copy, &done, &total);
 	if (row->error)
@@ -585,7 +586,7 @@ static void lose_base(void)
 	has_base = has_lost_base = true;
 	loads = 0;
 	result.ended = false;
-	copy = copy_new(&target.agentd, image.id, "m1", on_progress, on_done, NULL);
+	copy = copy_new(&target.agentd, image.id, "m1", CLAIM_ORDINARY, on_progress, on_done, NULL);
 	run_until(&result.ended);
 	ok(!result.error && loads == 2 && map_get(&loaded, image.base_digest),
 	   "all layers are copied if the engine has lost one: %s",
@@ -625,7 +626,7 @@ static char *new_token(void)
 	struct image_offered offered;
 	char *token;
 
-	exports_offer(source.agentd.exports, image.id, &offered);
+	exports_offer(source.agentd.exports, &(struct image_offer){ .digest = image.id }, &offered);
 	token = steal(offered.token);
 	codec_clear(&image_offered_schema, &offered);
 	return token;

@@ -105,7 +105,7 @@ static void pulls(void)
 		"{\"id\":7}",
 		"",
 	};
-	struct pull_layers layers = { MAP_INIT, NULL, NULL };
+	struct pull_layers layers = { .map = MAP_INIT };
 	int64_t done, total;
 
 	for (size_t i = 0; i < ARRAY_SIZE(lines); i++)

@@ -23,11 +23,12 @@ static char *digest_of(const char *text)
 	return xasprintf("sha256:%s", hash);
 }
 
+#define RESERVE_BYTES (512ull << 20)
 static uint64_t disk_free = 1ull << 40;
 
-int fstatvfs(_unused_ int fd, struct statvfs *ret)
+int statvfs(_unused_ const char *path, struct statvfs *ret)
 {
-	*ret = (struct statvfs){ .f_frsize = 1, .f_bavail = disk_free };
+	*ret = (struct statvfs){ .f_frsize = 1, .f_blocks = 1ull << 41, .f_bavail = disk_free };
 	return 0;
 }
 
@@ -206,7 +207,7 @@ static void copy_begin(bool podman)
 	engine.hold = "/images/";
 	world_begin();
 	progress_calls = 0;
-	copy = copy_new(agentd, id, "m2", on_progress, on_done, NULL);
+	copy = copy_new(agentd, id, "m2", CLAIM_ORDINARY, on_progress, on_done, NULL);
 }
 
 static void copy_end(void)
@@ -339,8 +340,8 @@ static void refused_sizes(void)
 		{ "the largest configuration", 1 << 20, 0, 1ull << 40, NULL },
 		{ "a missing layer", 0, -1, 1ull << 40, "8 GiB" },
 		{ "an oversized layer", 0, 8ll << 30, 1ull << 40, "8 GiB" },
-		{ "just enough disk space", 0, 0, COPY_DISK_BYTES + ARCHIVE_BYTES, NULL },
-		{ "one byte less", 0, 0, COPY_DISK_BYTES + ARCHIVE_BYTES - 1, "No space left" },
+		{ "just enough disk space", 0, 0, RESERVE_BYTES + ARCHIVE_BYTES, NULL },
+		{ "one byte less", 0, 0, RESERVE_BYTES + ARCHIVE_BYTES - 1, "No space left" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -546,7 +547,7 @@ static struct image_offered offered;
 static void ask_offer(const char *image)
 {
 	codec_clear(&image_offered_schema, &offered);
-	exports_offer(agentd->exports, image, &offered);
+	exports_offer(agentd->exports, &(struct image_offer){ .digest = (char *)image }, &offered);
 }
 
 static void export_file(const char *text)
@@ -618,7 +619,7 @@ static void failed_exports(void)
 	export_begin(id);
 	tar_header("large", 4 * sizeof(data), (unsigned char *)data);
 	fake_piece(awaited("/get"), 200, data, TAR_BLOCK);
-	disk_free = COPY_DISK_BYTES;
+	disk_free = RESERVE_BYTES;
 	fake_piece(awaited("/get"), 200, data, sizeof(data));
 	disk_free--;
 	fake_piece(awaited("/get"), 200, data, sizeof(data) / 2);

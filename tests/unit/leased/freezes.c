@@ -48,6 +48,7 @@ static void volume_parse(struct volume_row *row, struct head_volume *record, con
 		return;
 	record->standby_pause = codec_new(&volume_pause_schema);
 	record->standby_pause->took = usec_of(words, "last");
+	record->standby_pause->overran = word(words, "overran");
 }
 
 static void put_records(struct strbuf *result, const struct head *head)
@@ -61,6 +62,7 @@ static void put_records(struct strbuf *result, const struct head *head)
 		put_number(result, "", (int64_t)pause->took);
 		put(result, pause->at);
 		put(result, pause->refused ? "refused" : NULL);
+		put(result, pause->overran ? "overran" : NULL);
 	}
 }
 
@@ -81,6 +83,9 @@ static void ask(const struct words *options, const char *const *input, struct st
 				   .moves = moves,
 				   .n_moves = VOLUMES,
 				   .freezes = !word(options, "atomic"),
+				   .freeze_usec = FREEZE_USEC,
+				   .estimate_usec = usec_of(options, "estimate"),
+				   .overran = word(options, "overran"),
 				   .overrun_usec =
 					   (uint64_t)word_number(options, "overrun-usec", 0) };
 
@@ -154,6 +159,19 @@ static const struct row rows[] = {
 	  { "record overrun-usec=30000000", "", "" },
 	  "a 30000000 then refused" },
 	{ "one before it does not", { "record overrun-usec=29999999", "", "" }, "" },
+	{ "an unexpected overrun is only flagged",
+	  { OVERRUN " overran estimate=15000", "last=900", "" },
+	  "a 900000 overran" },
+	{ "also without an earlier pause", { OVERRUN " overran", "", "" }, "a 0 overran" },
+	{ "the second one is a refusal",
+	  { OVERRUN " overran", "last=900 overran", "" },
+	  "a 40000000 then refused overran" },
+	{ "so is one with an estimate of more than half the limit",
+	  { OVERRUN " overran estimate=15001", "last=900", "" },
+	  "a 40000000 then refused overran" },
+	{ "a standby clears the flag",
+	  { "record", "paused=900 last=900 overran", "" },
+	  "a 900000 then" },
 };
 
 int main(void)

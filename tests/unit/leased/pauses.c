@@ -77,6 +77,7 @@ static void put_pause(struct strbuf *result, const char *name, const struct volu
 		return;
 	put_number(result, name, (int64_t)(pause->took / 1000000));
 	put(result, pause->refused ? "refused" : NULL);
+	put(result, pause->overran ? "overran" : NULL);
 }
 
 /* Runs the inputs after a deploy. Prints the end of the last one, its number of passes, the limit
@@ -108,7 +109,7 @@ static void run(_unused_ const struct words *options, const char *const *input,
 #define REFUSED(needed, limit)                                                        \
 	"cannot copy volume shop/data: its writers would be frozen for about " needed \
 	", and the limit is " limit "; they were not frozen "
-#define TOO_LONG REFUSED("39 s", "30 s") "passes=2"
+#define TOO_LONG REFUSED("39 s", "30 s") "passes=3"
 #define LAPSED "the freeze has lapsed "
 #define SLOW " ms=35200"
 
@@ -135,6 +136,7 @@ static const struct row rounds[] = {
 	{ "one pass is no reason for a refusal",
 	  { "standby ms=26000", "standby ms=28000,26000" },
 	  "done passes=3 limit=30 standby=26" },
+	{ "nor are two", { "standby ms=35200,35200,400" }, "done passes=4 limit=30 standby=0" },
 	{ "a refusal is no pause to compare with",
 	  { "standby" SLOW, "standby ms=8000" },
 	  "done passes=3 limit=30 standby=8" },
@@ -152,7 +154,7 @@ static const struct row freezes[] = {
 	  { "backup-of-standby" SLOW },
 	  TOO_LONG " backup=39 refused" },
 	{ "an estimate may reach the limit", { "snapshot ms=27000" }, "done passes=3 limit=30" },
-	{ "but not exceed it", { "snapshot ms=27001" }, REFUSED("30 s", "30 s") "passes=2" },
+	{ "but not exceed it", { "snapshot ms=27001" }, REFUSED("30 s", "30 s") "passes=3" },
 	{ "only the last pass counts", { "snapshot ms=60000,100" }, "done passes=3 limit=30" },
 	{ "a move freezes nothing", { "migrate" SLOW }, "done passes=3" },
 	{ "a failover is never refused",
@@ -166,7 +168,7 @@ static const struct row freezes[] = {
 	{ "whose manifest may do so too", { "branch key=1m" SLOW }, "done passes=3 limit=60" },
 	{ "or only a shorter one",
 	  { "deploy key=5s", "standby ms=8000" },
-	  REFUSED("9.1 s", "5.0 s") "passes=2 standby=9 refused" },
+	  REFUSED("9.1 s", "5.0 s") "passes=3 standby=9 refused" },
 	{ "an operator overrides the estimate",
 	  { "standby option=2m" SLOW },
 	  "done passes=3 limit=120 standby=35" },
@@ -178,9 +180,9 @@ static const struct row freezes[] = {
 	  { "backup" SLOW, "standby" },
 	  "done passes=2 limit=30 standby=0 backup=39 refused" },
 	{ "a backup does", { "backup" SLOW, "backup" }, "done passes=2 limit=30" },
-	{ "a backup that refreshes the standby records its pause",
-	  { "standby" SLOW, "backup-of-standby ms=2000" },
-	  "done passes=3 limit=30 standby=2" },
+	{ "a backup that refreshes the standby does not record its pause",
+	  { "standby ms=8000", "backup-of-standby ms=2000" },
+	  "done passes=2 limit=30 standby=8" },
 
 	{ "the waits for a rate are not estimated",
 	  { "limited wait=34000 ms=35200,35200,1200" },
@@ -194,12 +196,24 @@ static const struct row freezes[] = {
 	  { "deploy key=1m", "snapshot older option=2m" SLOW },
 	  TOO_LONG },
 
-	{ "a lapse is recorded like a refusal",
+	{ "an unexpected lapse is only flagged",
 	  { "standby ms=100,31000" },
-	  LAPSED "passes=2 limit=30 standby=31 refused" },
+	  LAPSED "passes=2 limit=30 standby=0 overran" },
+	{ "a second one is a refusal",
+	  { "standby ms=100,31000", "standby ms=100,31000" },
+	  LAPSED "passes=2 limit=30 standby=31 refused overran" },
+	{ "unless a standby was made in between",
+	  { "standby ms=100,31000", "standby", "standby ms=100,31000" },
+	  LAPSED "passes=2 limit=30 standby=0 overran" },
+	{ "a lapse after a long estimate is one at once",
+	  { "standby ms=20000,20000,31000" },
+	  LAPSED "passes=3 limit=30 standby=31 refused overran" },
 	{ "also that of a backup",
+	  { "backup ms=20000,20000,31000" },
+	  LAPSED "passes=3 limit=30 backup=31 refused overran" },
+	{ "whose unexpected lapse is not recorded",
 	  { "backup ms=100,31000" },
-	  LAPSED "passes=2 limit=30 backup=31 refused" },
+	  LAPSED "passes=2 limit=30" },
 };
 
 /* The simulated requests add a few milliseconds. */

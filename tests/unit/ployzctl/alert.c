@@ -34,8 +34,8 @@ static void decide(struct alert_order *order, const struct problem_list *problem
 	alert_decide(order, &(struct alert_findings){ problems, is_blind, &blind, blind, NOW });
 }
 
-/* Each letter is a problem, whose text differs in each check. `p` is a long pause. `?` makes the
- * check blind. */
+/* Each letter is a problem, whose text differs in each check. `p` is a long pause. A digit after it
+ * is its severity. `?` makes the check blind. */
 static void check(struct alert_order *order, int second, const char *letters)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
@@ -45,6 +45,8 @@ static void check(struct alert_order *order, int second, const char *letters)
 			problem_add(&list, *c == 'p' ? PROBLEM_PAUSE_LONG : PROBLEM_DISK_FULL,
 				    OBJECT_OF(((char[]){ *c, 0 })), NEXT_NONE, "%c at %d", *c,
 				    second);
+		else if (*c >= '0' && *c <= '9')
+			list.problems[list.n_problems - 1].severity = *c - '0';
 	decide(order, &list, second, strchr(letters, '?'));
 }
 
@@ -87,6 +89,13 @@ static const struct {
 	{ "an end replaces an undelivered start", "0:a 20:a! 35:! 50:", "50-a " },
 	{ "an undelivered end waits while the problem is back",
 	  "0:a 20:a 35:! 50:a 65:", "20+a 65-a " },
+	{ "a problem that becomes worse is sent again at once, and once",
+	  "0:a 20:a 35:a1 50:a1 65:a2 80:", "20+a 35+a 65+a 80-a " },
+	{ "but not if it improves", "0:a1 20:a1 35:a 50:a", "20+a " },
+	{ "or alternates", "0:a 20:a 35:a1 50:a 65:a1 80:a 95:a1", "20+a 35+a " },
+	{ "a reminder does not lower its mark", "0:a1 20:a1 86420:a 86435:a1", "20+a 86420=a " },
+	{ "its end does", "0:a1 20:a1 30: 700:a 720:a 735:a1", "20+a 30-a 720+a 735+a " },
+	{ "a rise does not shorten the first wait", "0:a 10:a1 20:a1 35:a1", "20+a " },
 	{ "a reboot does not count as time", "900:a 1:a 20:a 21:a", "21+a " },
 };
 

@@ -18,6 +18,7 @@ static struct volume_pause *pause_of(const struct words *options, const char *ke
 		return NULL;
 	pause->took = (uint64_t)word_number(options, key, 0) * 1000;
 	pause->refused = streq(word(options, "refused"), key) || streq(key, "backup");
+	pause->overran = word(options, "overran");
 	if (!word(options, "undated"))
 		pause->at =
 			time_format((uint64_t)(NOW_S - word_number(options, "ago", 900)) * 1000000);
@@ -69,6 +70,21 @@ static const struct row paces[] = {
 	{ "nor does one without a date", { "data=8800 undated" }, "due: " SLOW },
 	{ "a larger budget", { "data=8800 budget=9000" }, "due: every 15m, with a pause of 8.8 s" },
 	{ "a refusal waits, and was no pause", { "data=40000 refused=data" }, "waits: every 15m" },
+	{ "for an hour", { "data=40000 refused=data ago=3149" }, "waits: every 15m" },
+	{ "and is then tried again", { "data=40000 refused=data ago=3150" }, "due: every 15m" },
+	{ "a long estimate waits 30 times as long",
+	  { "data=240000 refused=data ago=6749" },
+	  "waits: every 15m" },
+	{ "but no longer", { "data=240000 refused=data ago=6750" }, "due: every 15m" },
+	{ "a short one no longer than a pause would",
+	  { "data=8800 refused=data ago=2250" },
+	  "due: every 15m" },
+	{ "a refusal after a freeze keeps the budget",
+	  { "data=40000 refused=data overran ago=7200" },
+	  "waits: every 15m" },
+	{ "a refusal does not delay a rare schedule",
+	  { "data=40000 refused=data ago=0", PROTECT " every=240" },
+	  "due: every 4h" },
 	{ "an operator's schedule is never delayed",
 	  { "data=8800", "mine" ALL },
 	  "due: every 15m, with a pause of 8.8 s" },

@@ -1,0 +1,271 @@
+/* Tests when a namespace is removed, and which images its revisions and copies need. */
+#define BLOCKS_GUARDED
+#include "tests/lib/blocks.h"
+
+#include "lib/model/rules/image-needs.h"
+#include "tests/lib/parsed.h"
+#include "tests/lib/words.h"
+
+#define REVISIONS_MAX 12
+#define COPIES_MAX 3
+
+/* The namespace `shop`, and the machines m1 and m2. */
+struct scene {
+	const struct words *options;
+	struct head_revision revisions[REVISIONS_MAX];
+	size_t count;
+	struct head head;
+	struct head_service service;
+	struct head_volume volume;
+	struct open_deploy open;
+	struct volume_copy copies[COPIES_MAX];
+	struct capture captures[COPIES_MAX];
+	struct volume_listed listed[2];
+	struct machine_copies machines[2];
+	struct cluster_copies cluster;
+	char *standbys[2];
+};
+
+/* Each letter is a revision: a deploy, a migration, a removal, a `volume rm`, or one that no list
+ * names. A migration and `v` keep the release. Otherwise its sequence is that revision. */
+static void add_revisions(struct scene *scene, const char *letters)
+{
+	int64_t release = 0;
+
+	for (const char *at = letters; *at; at++) {
+		const int64_t revision = at - letters + 1;
+
+		if (*at == '-')
+			continue;
+		release = strchr("dr", *at) ? revision : release;
+		scene->revisions[scene->count++] = (struct head_revision){
+			.revision = revision,
+			.release = release,
+			.verb = *at == 'd'   ? "deploy"
+				: *at == 'm' ? "migrate"
+				: *at == 'r' ? "remove"
+					     : "volume-rm",
+		};
+	}
+}
+
+/* A head and a release name the `depth` revisions before them. */
+static size_t count_earlier(const struct scene *scene, size_t index)
+{
+	return MIN2(index, (size_t)word_number(scene->options, "depth", REVISIONS_MAX));
+}
+
+/* Each copy is on m2. It is a snapshot of the revision that it names, or `live`. */
+static void add_copies(struct scene *scene, const char *text)
+{
+	_cleanup_(strv_freep) char **items = strv_split(text ?: "", ",");
+
+	scene->listed[1].copies = scene->copies;
+	for (size_t i = 0; items && items[i]; i++) {
+		scene->captures[i].revision = strtoll(items[i], NULL, 10);
+		scene->copies[scene->listed[1].n_copies++] = (struct volume_copy){
+			.ns = strstr(items[i], "blog") ? "blog" : "shop",
+			.absent = strstr(items[i], "absent"),
+			.capture = scene->captures[i].revision ? &scene->captures[i] : NULL,
+		};
+	}
+}
+
+static void scene_parse(struct scene *scene, const struct words *options)
+{
+	const char *letters = options->text;
+	size_t last = 0;
+
+	*scene = (struct scene){ .options = options,
+				 .service = { .name = "web", .digest = word(options, "digest") },
+				 .volume = { .machine = word(options, "volume") },
+				 .open.verb = word(options, "open"),
+				 .standbys = { word(options, "standby") } };
+	add_revisions(scene, letters);
+	add_copies(scene, word(options, "copies"));
+	last = scene->count ? scene->count - 1 : 0;
+	scene->volume.standbys = scene->standbys;
+	scene->head = (struct head){
+		.ns = "shop",
+		.revision = scene->revisions[last].revision,
+		.release = scene->revisions[last].release,
+		.verb = scene->revisions[last].verb,
+		.earlier = scene->revisions + last - count_earlier(scene, last),
+		.n_earlier = count_earlier(scene, last),
+		.services = &scene->service,
+		.n_services = !!strchr("dm", letters[strlen(letters) - 1]),
+		.volumes = &scene->volume,
+		.n_volumes = !!scene->volume.machine,
+		.open = scene->open.verb ? &scene->open : NULL,
+		.down = word(options, "down"),
+	};
+	for (size_t i = 0; i < 2; i++) {
+		const char *id = i ? "m2" : "m1";
+
+		scene->machines[i] = (struct machine_copies){ id, streq(word(options, "silent"), id)
+									  ? NULL
+									  : &scene->listed[i] };
+	}
+	scene->cluster = (struct cluster_copies){ scene->machines, 2 };
+}
+
+static void judge(const struct words *options, _unused_ const char *const *input,
+		  struct strbuf *result)
+{
+	struct scene scene;
+
+	scene_parse(&scene, options);
+	put(result, namespace_is_removed(&scene.head, &scene.cluster) ? "removed" : "present");
+}
+
+static const struct row removals[] = {
+	{ "a namespace with a service", { "dd" }, "present" },
+	{ "one with nothing", { "dr" }, "removed" },
+	{ "one that is only down", { "dr down" }, "present" },
+	{ "one with an open deploy", { "dr open=deploy" }, "present" },
+	{ "one with a volume", { "dr volume=m1" }, "present" },
+	{ "one with a snapshot", { "drv copies=1" }, "present" },
+	{ "or an unrecorded copy", { "drv copies=blog,live" }, "present" },
+	{ "an absent copy does not count", { "drv copies=absent" }, "removed" },
+	{ "nor does that of another namespace", { "drv copies=blog" }, "removed" },
+	{ "a silent machine may have a copy", { "drv silent=m1" }, "present" },
+	{ "also of an earlier volume", { "vdr silent=m2" }, "present" },
+	{ "but not if there was none", { "dr silent=m2" }, "removed" },
+};
+
+/* The release of revision N has the image N. */
+static void take(struct scene *scene, struct need_walk *walk, int64_t sequence,
+		 struct image_needs *needs)
+{
+	_cleanup_free_ char *image = xasprintf("%lld", (long long)sequence);
+	struct release release = { .ns = "shop", .revision = sequence };
+	struct pair digest = { "web", image };
+	struct service service = { .image = image };
+	struct manifest manifest = { .services = &service, .n_services = 1 };
+	size_t index = 0;
+
+	while (scene->revisions[index].revision != sequence)
+		index++;
+	release.n_earlier = count_earlier(scene, index);
+	release.earlier = scene->revisions + index - release.n_earlier;
+	if (word(scene->options, "by-name"))
+		release.manifest = &manifest;
+	else
+		release.digests = (struct pairs){ &digest, 1 };
+	if (sequence == word_number(scene->options, "foreign", 0))
+		release.ns = "blog";
+	need_walk_take(walk, sequence == word_number(scene->options, "lost", 0) ? NULL : &release,
+		       needs);
+}
+
+static void walk_all(const struct words *options, _unused_ const char *const *input,
+		     struct strbuf *result)
+{
+	_cleanup_(image_needs_freep) struct image_needs *needs = codec_new(&image_needs_schema);
+	_cleanup_(need_walk_clear) struct need_walk walk;
+	struct scene scene;
+	int64_t reads = 0;
+
+	scene_parse(&scene, options);
+	need_walk_begin(&walk, &scene.head, &scene.cluster, needs);
+	for (int64_t sequence = 0; (sequence = need_walk_next(&walk)); reads++)
+		take(&scene, &walk, sequence, needs);
+	put_list(result, "current=", needs->current);
+	put_list(result, "earlier=", needs->earlier);
+	put_number(result, "reads=", reads);
+}
+
+#define LAST_THREE "current=6 earlier=5,4 reads=3"
+#define ALL_SIX "current=6 earlier=5,4,3,2,1 reads=6"
+
+static const struct row walks[] = {
+	{ "the last three revisions", { "dddddd" }, LAST_THREE },
+	{ "also by the names of their images", { "dddddd by-name" }, LAST_THREE },
+	{ "the head has ids too", { "d digest=x" }, "current=x,1 reads=1" },
+	{ "nothing is committed", { "- open=deploy" }, "reads=0" },
+	{ "a migration does not count", { "ddddmm" }, "current=4 earlier=3,2 reads=5" },
+	{ "a revision without a release is not read", { "vd" }, "current=2 reads=1" },
+	{ "a removed namespace needs nothing", { "dddr" }, "reads=0" },
+	{ "one that is down does", { "dddddr down" }, LAST_THREE },
+	{ "an open deploy needs no more", { "dddddd open=deploy" }, LAST_THREE },
+	{ "an open rollback may need any", { "dddddd open=rollback" }, ALL_SIX },
+	{ "a lost release still counts", { "dddddd lost=5" }, "current=6 earlier=4 reads=3" },
+	{ "so does a reused sequence", { "dddddd foreign=5" }, "current=6 earlier=4 reads=3" },
+
+	{ "a snapshot needs its revision",
+	  { "dddddd copies=2" },
+	  "current=6 earlier=5,4,2 reads=4" },
+	{ "so does each further one",
+	  { "dddddd copies=3,1" },
+	  "current=6 earlier=5,4,3,1 reads=5" },
+	{ "but not that of another namespace", { "dddddd copies=2blog" }, LAST_THREE },
+	{ "nor a live copy", { "dddddd copies=live" }, LAST_THREE },
+	{ "an omitted revision has the images of the one before it",
+	  { "dd-dddd copies=3" },
+	  "current=7 earlier=6,5,2 reads=4" },
+	{ "a volume's silent machine may have any snapshot",
+	  { "dddddd volume=m1 silent=m1" },
+	  ALL_SIX },
+	{ "so may that of a standby", { "dddddd volume=m1 standby=m2 silent=m2" }, ALL_SIX },
+	{ "but no other", { "dddddd volume=m1 silent=m2" }, LAST_THREE },
+	{ "nor one that answers", { "dddddd volume=m1 standby=m2" }, LAST_THREE },
+	{ "an empty namespace keeps only its last revisions for a silent one",
+	  { "dddddrv silent=m1" },
+	  "current=6 earlier=5,4 reads=4" },
+
+	{ "the releases name what the head does not", { "dddddd depth=1" }, LAST_THREE },
+	{ "they lead to an old snapshot",
+	  { "dddddddd depth=2 copies=1" },
+	  "current=8 earlier=7,6,1 reads=6" },
+	{ "and no further", { "dddddddd depth=1 copies=4" }, "current=8 earlier=7,6,4 reads=5" },
+	{ "or to every revision", { "dddddd depth=2 open=rollback" }, ALL_SIX },
+	{ "a lost one ends the chain",
+	  { "dddddddd depth=1 copies=1 lost=4" },
+	  "current=8 earlier=7,6 reads=5" },
+};
+
+static void match(const struct words *options, _unused_ const char *const *input,
+		  struct strbuf *result)
+{
+	_cleanup_(stored_image_freep) struct stored_image *image =
+		parsed(&stored_image_schema,
+		       "{'id':'sha256:1','aliases':['sha256:2'],'tags':['plain','localhost/app:1',"
+		       "'docker.io/library/web:latest','other.net/db:1']}");
+
+	for (const char *name = options->text; *name; name += strlen(name) + 1)
+		put(result, image_has_name(image, name) ? name : NULL);
+}
+
+static const struct row names[] = {
+	{ "an image has its id and its aliases",
+	  { "sha256:1 sha256:2 sha256:3" },
+	  "sha256:1 sha256:2" },
+	{ "a tag in each spelling", { "web web:latest web:1 plain" }, "web web:latest" },
+	{ "also without Podman's prefix",
+	  { "app:1 localhost/app:1 app:2 db:1" },
+	  "app:1 localhost/app:1" },
+};
+
+static void test_wait(void)
+{
+	unsetenv("PLOYZ_IMAGE_WAIT");
+	is_int(image_wait_s(), 3600, "an image waits an hour for its deploy");
+	setenv("PLOYZ_IMAGE_WAIT", "20m", 1);
+	is_int(image_wait_s(), 1200, "or as long as the environment says");
+	setenv("PLOYZ_IMAGE_WAIT", "soon", 1);
+	is_int(image_wait_s(), 3600, "if that is a duration");
+}
+
+int main(void)
+{
+	long blocks = 0;
+
+	test_wait();
+	blocks_begin();
+	blocks = blocks_live;
+	ROWS_CHECK(removals, judge);
+	ROWS_CHECK(walks, walk_all);
+	ROWS_CHECK(names, match);
+	is_int(blocks_live, blocks, "no memory is leaked");
+	return tap_done();
+}
