@@ -217,6 +217,7 @@ static struct agentd_config config_ = {
 	.network = (char *)"ployz",
 	.bridge = (char *)"ployz0",
 	.publish_address = (char *)"127.0.0.1",
+	.image_budget = (char *)"10%",
 };
 
 static struct ifaddrs *interface_addresses;

@@ -101,6 +101,17 @@ static const struct adoption {
 	{ "a source for a name that exists", "compose", 1, COPY_LIVE, NULL, "already has" },
 };
 
+/* The source has 100 MiB, and the disk 10,000 MiB. */
+static void report_room(const char *source, long long free_mib)
+{
+	_cleanup_free_ char *disk =
+		xasprintf("{'state':'done','done_bytes':%lld,'total_bytes':%lld}",
+			  (10000 - free_mib) << 20, free_mib << 20);
+
+	job_end(job_take(source), "{'state':'done','total_bytes':104857600}");
+	job_end(job_take("\"disk\""), disk);
+}
+
 static void adopt(const struct adoption *row)
 {
 	_cleanup_free_ char *more =
@@ -115,6 +126,7 @@ static void adopt(const struct adoption *row)
 	order(SUBJECT_COPY_ADOPT, row->generation, more);
 	if (row->source && !row->refusal) {
 		is(state_of(6), "receiving", "a copy is receiving while it is filled");
+		report_room(row->source, 5000);
 		job_end(job_take(row->source), DONE);
 		order(SUBJECT_COPY_ADOPT, row->generation, more);
 	}
@@ -126,6 +138,32 @@ static void adopt(const struct adoption *row)
 		order(SUBJECT_COPY_ABORT, row->generation, "");
 		is_int((long long)strv_count(engine.volumes), 4, "  an abort deletes no old data");
 	}
+	machine_end();
+}
+
+static const struct adoption_room {
+	const char *name, *source;
+	long long free_mib;
+	const char *state, *text;
+} rooms[] = {
+	{ "a takeover warns below a tenth", "compose", 612, "done", "only 512 MiB" },
+	{ "and leaves the reserve", "compose", 611, "failed", "512 MiB must stay free" },
+	{ "which a recovery may use", OLD, 101, "done", "only 1.0 MiB" },
+};
+
+static void adopt_with_room(const struct adoption_room *row)
+{
+	_cleanup_free_ char *more = xasprintf(",'source':'%s'", row->source);
+
+	machine_begin();
+	add_volumes("compose");
+	state_set("d1", 1, COPY_REPLACED);
+	order(SUBJECT_COPY_ADOPT, 6, more);
+	report_room(row->source, row->free_mib);
+	if (streq(row->state, "done"))
+		job_end(job_take(row->source), DONE);
+	order(SUBJECT_COPY_ADOPT, 6, more);
+	is_step(row->state, row->text, row->name);
 	machine_end();
 }
 
@@ -304,6 +342,8 @@ int main(void)
 	measuring();
 	for (size_t i = 0; i < ARRAY_SIZE(adoptions); i++)
 		adopt(&adoptions[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(rooms); i++)
+		adopt_with_room(&rooms[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(removals); i++)
 		remove_copy(&removals[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(changes); i++)

@@ -9,7 +9,10 @@ static uint64_t free_blocks = 500;
 
 int statvfs(const char *path, struct statvfs *ret)
 {
-	*ret = (struct statvfs){ .f_frsize = 1 << 30, .f_blocks = 1000, .f_bavail = free_blocks };
+	*ret = (struct statvfs){ .f_frsize = 1 << 30,
+				 .f_blocks = 1000,
+				 .f_bfree = free_blocks,
+				 .f_bavail = free_blocks };
 	return streq(path, "/data") ? 0 : -1;
 }
 

@@ -37,6 +37,7 @@ static const struct agentd_config config = {
 	.network = (char *)"ployz",
 	.bridge = (char *)"ployz0",
 	.publish_address = (char *)"127.0.0.1",
+	.image_budget = (char *)"10%",
 };
 
 struct bus_request { /* to the store */

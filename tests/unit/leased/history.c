@@ -65,7 +65,7 @@ static void roll_back(const struct words *options, _unused_ const char *const *i
 	for (int64_t lost = word_number(options, "lost", 0); lost > 0; lost--)
 		lose_release(&cluster, releases[lost]);
 	record = run(&cluster, "rollback", to);
-	if (record->phase == DEPLOY_FAILED) {
+	if (record->failure) {
 		put(result, strstr(record->failure->message, ": ") + 2);
 		return;
 	}
@@ -104,10 +104,13 @@ static void remove_all(const struct words *options, _unused_ const char *const *
 					"'manifest':{'namespace':'shop','services':{'web':{'image':"
 					"'web:1'}}}"));
 		else
-			deploy_free(run(&cluster, "remove",
-					streq(step, "rm") ? "'manifest':{'namespace':'shop'}"
-							  : "'manifest':{'namespace':'shop'},"
-							    "'for_good':true"));
+			deploy_free(run(
+				&cluster, "remove",
+				streq(step, "rm")
+					? "'manifest':{'namespace':'shop','services':{}},'yes':true"
+					: "'manifest':{'namespace':'shop','services':{}},'yes':"
+					  "true,"
+					  "'for_good':true"));
 	head = cluster_head(&cluster, "shop", NULL);
 	put_number(result, "", head->revision);
 	put(result, head->down ? "down" : NULL);

@@ -68,8 +68,12 @@ static const struct script_row rows[] = {
 	  "> m1 agentd.volume.list {\"namespace\":\"shop\",\"volumes\":[\"data\"],\"measure\":true}\n"
 	  "< m1 volume.list {\"measuring\":true}\n>\ntick 1\n"
 	  "< m1 volume.list " LISTED("live", "") "\n"
-	  "< m2 volume.list {\"free_bytes\":1200000000}\n"
+	  "< m2 volume.list {\"free_bytes\":1700000000}\n"
 	  "= prepare" },
+	{ "a target without its reserve is refused", MIGRATION,
+	  "enter measure\n< m1 volume.list " LISTED("live", "") "\n"
+	  "< m2 volume.list {\"free_bytes\":1200000000}\n"
+	  "fails REFUSED of which 512 MiB must stay free\n= close" },
 	{ "a full target is refused", MIGRATION,
 	  "enter measure\n< m1 volume.list " LISTED("live", "") "\n"
 	  "< m2 volume.list {\"free_bytes\":1100000000}\n"

@@ -6,6 +6,7 @@
 
 #define MIB (1LL << 20)
 #define MACHINES 3
+#define RESERVE_MIB 512
 
 static struct volume_copy copy_of(const char *volume, int64_t generation, int64_t mib)
 {
@@ -77,7 +78,7 @@ static void try_restore(const struct restore *row)
 
 static const struct backup {
 	const char *name, *expected;
-	int64_t free_mib[MACHINES]; /* -1: the machine does not answer */
+	int64_t free_mib[MACHINES]; /* beyond the reserve; -1: the machine does not answer */
 	bool draining;		    /* m3 */
 	enum volume_driver driver;  /* only m1 has a pool */
 } backups[] = {
@@ -123,14 +124,15 @@ static void try_backup(const struct backup *row)
 	for (size_t i = 0; i < MACHINES; i++) {
 		members[i] = (struct member){ .id = (char *)ids[i], .life_cycle = MACHINE_ACTIVE };
 		listed[i] = (struct volume_listed){ .verifies = true,
-						    .free_bytes = row->free_mib[i] * MIB,
+						    .free_bytes =
+							    (row->free_mib[i] + RESERVE_MIB) * MIB,
 						    .pool_bytes = -1 };
 		machines[i] =
 			(struct move_site){ &members[i], row->free_mib[i] < 0 ? NULL : &listed[i] };
 	}
 	listed[0].copies = copies;
 	listed[0].n_copies = ARRAY_SIZE(copies);
-	listed[0].pool_bytes = listed[0].free_bytes;
+	listed[0].pool_bytes = row->free_mib[0] * MIB; /* a snapshot there leaves no reserve */
 	members[2].life_cycle = row->draining ? MACHINE_DRAINING : MACHINE_ACTIVE;
 	if (move_choose_sites(&head, (char *[]){ copies[0].volume, copies[1].volume, NULL },
 			      &(struct move_cluster){ machines, MACHINES, NULL }, &chosen,

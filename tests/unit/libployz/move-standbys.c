@@ -5,6 +5,7 @@
 
 #define MIB (1LL << 20)
 #define MACHINES 3
+#define RESERVE_MIB 512
 #define COPIES_MAX 3
 
 struct machine {
@@ -25,19 +26,21 @@ static struct volume_copy *add_copy(struct machine *machine, char *volume, int64
 	return copy;
 }
 
-/* `a=EPOCH` and `b=EPOCH` are standbys, and `free` is in MiB. */
+/* `a=EPOCH` and `b=EPOCH` are standbys, and `free` is in MiB beyond the reserve. */
 static void machine_parse(struct machine *machine, char *id, const char *text)
 {
 	const struct words *words = &machine->words;
+	int64_t free_mib = 0;
 
 	words_parse(&machine->words, text ?: "");
+	free_mib = word_number(words, "free", 0);
 	machine->member = (struct member){ .id = id, .life_cycle = MACHINE_ACTIVE };
 	machine->listed = (struct volume_listed){
 		.copies = machine->copies,
 		.verifies = true,
 		.resumes = true,
 		.continues = !word(words, "older"),
-		.free_bytes = word_number(words, "free", 0) * MIB,
+		.free_bytes = free_mib < 0 ? -1 : (free_mib + RESERVE_MIB) * MIB,
 		.pool_bytes = -1,
 		.problem = word(words, "broken"),
 	};
@@ -63,6 +66,8 @@ static void choose(const struct words *options, const char *const *input, struct
 {
 	struct head_volume records[] = { { .name = "a", .machine = "m1", .generation = 1 },
 					 { .name = "b", .machine = "m1", .generation = 1 } };
+	char *recorded[] = { word(options, "recorded"), NULL };
+	char *const both[] = { "a", "b", NULL };
 	const struct head head = { .ns = "shop", .volumes = records, .n_volumes = 2 };
 	struct offsite_volume backup = { .name = "b",
 					 .mark = &(struct offsite_mark){ .epoch = 5 } };
@@ -81,7 +86,8 @@ static void choose(const struct words *options, const char *const *input, struct
 	}
 	add_copy(machines, "a", 1)->bytes = word_number(options, "size-a", 100) * MIB;
 	add_copy(machines, "b", 1)->bytes = 200 * MIB;
-	if (move_choose_sites(&head, (char *[]){ "a", "b", NULL }, &cluster, &chosen, NULL) < 0)
+	records[0].standbys = recorded;
+	if (move_choose_sites(&head, both + !!word(options, "only-b"), &cluster, &chosen, NULL) < 0)
 		put(result, "refused");
 	for (size_t i = 0; i < chosen.sites.count; i++) {
 		put(result, chosen.sites.items[i].key);
@@ -98,7 +104,7 @@ static const struct row backups[] = {
 	{ "nor if that room is not known", { "free=-1", ROOM "a=5 b=5" }, "" },
 	{ "if one volume lacks room, all standbys are",
 	  { "free=378", ROOM "a=5 b=5", MOST },
-	  "b=m2 a=m2 standbys=b,a" },
+	  "a=m2 b=m2 standbys=a,b" },
 	{ "a volume without a standby stays at home",
 	  { "free=169", ROOM "b=5", MOST },
 	  "b=m2 standbys=b" },
@@ -108,12 +114,20 @@ static const struct row backups[] = {
 	  "a=m2 standbys=a" },
 	{ "the newest standby is taken",
 	  { "", ROOM "a=6 b=5", ROOM "a=5 b=6" },
-	  "b=m3 a=m2 standbys=b,a" },
-	{ "both standbys just fit", { "", "free=379 a=5 b=5", MOST }, "b=m2 a=m2 standbys=b,a" },
-	{ "the second one does not", { "", "free=378 a=5 b=5", MOST }, "b=m2 a=m3 standbys=b" },
+	  "a=m2 b=m3 standbys=a,b" },
+	{ "both standbys just fit", { "", "free=379 a=5 b=5", MOST }, "a=m2 b=m2 standbys=a,b" },
+	{ "if the second one does not, none is refreshed",
+	  { "", "free=378 a=5 b=5", MOST },
+	  "b=m3 a=m3" },
+	{ "nor if a recorded standby cannot be used",
+	  { "recorded=m3", MOST "b=5", NULL },
+	  "b=m2 a=m2" },
+	{ "the standby of a volume that is left out is refreshed too",
+	  { "only-b", ROOM "a=5 b=5", MOST },
+	  "a=m2 b=m2 standbys=a,b" },
 	{ "volumes of one size go by their names",
-	  { "size-a=200", "free=274 a=5 b=5", MOST },
-	  "a=m2 b=m3 standbys=a" },
+	  { "size-a=200", "free=274", "free=275" },
+	  "a=m3 b=m2" },
 	{ "a snapshot just fits elsewhere",
 	  { "", "free=274 b=5", "free=169" },
 	  "b=m2 a=m3 standbys=b" },

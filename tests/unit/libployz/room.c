@@ -133,7 +133,7 @@ static void copy(const struct words *options, _unused_ const char *const *input,
 
 #define LACKS(free, kept)                                                                        \
 	free " of disk space is free, of which " kept " must stay free, but the copy needs 169 " \
-						      "MiB"
+	     "MiB"
 
 static const struct row copies[] = {
 	{ "a copy leaves a tenth", { "free=1169" }, "512" },
@@ -147,7 +147,9 @@ static const struct row copies[] = {
 	{ "a new standby leaves a tenth", { "free=1169 spare" }, "1000" },
 	{ "or is refused", { "free=999 spare" }, "1000 " LACKS("999 MiB", "1000 MiB") },
 	{ "a small refresh does neither", { "free=680 spare refresh" }, "0" },
-	{ "a large one does", { "free=676 spare refresh" }, "1000 " LACKS("676 MiB", "1000 MiB") },
+	{ "a large one does",
+	  { "free=676 spare refresh" },
+	  "1000 " LACKS("676 MiB", "1000 MiB") " beside the old standby, which stays usable" },
 	{ "a clone has no reserve", { "free=64 clone spare" }, "0" },
 	{ "the pool has its own tenth", { "pool=669 btrfs spare" }, "500" },
 	{ "unknown room gives no warning", { "free=-1" }, "512" },

@@ -694,8 +694,8 @@ static void test_program(void)
 		int created, bus, loop, exit;
 		const char *expected;
 	} runs[] = {
-		{ "a signal stops placerd", 1, 1, 0, 0, "bus, 3 verbs, waiting for requests" },
-		{ "an error stops it", 1, 1, -EIO, 1, "bus, 3 verbs, waiting for requests" },
+		{ "a signal stops placerd", 1, 1, 0, 0, "bus, 4 verbs, waiting for requests" },
+		{ "an error stops it", 1, 1, -EIO, 1, "bus, 4 verbs, waiting for requests" },
 		{ "--version", 0, 1, 0, 0, NULL },
 		{ "invalid options", -EINVAL, 1, 0, 1, NULL },
 		{ "a signal while it waits for the bus", 1, 0, 0, 0, "bus" },
