@@ -338,6 +338,7 @@ static void slow_removal(void)
 
 int main(void)
 {
+	unsetenv("PLOYZ_DISK_AMPLE");
 	listing();
 	measuring();
 	for (size_t i = 0; i < ARRAY_SIZE(adoptions); i++)
