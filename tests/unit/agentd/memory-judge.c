@@ -71,7 +71,7 @@ static const struct row states[] = {
 	{ "unknown figures", { "total=0 stalled=90" }, "good" },
 };
 
-/* `sizes` has the MiB of the slots of shop/web, whose instances have descending names. */
+/* `sizes` has the MiB of the slots of shop/web, whose instances have the ids b, a, c, d and e. */
 static void describe(const struct words *options, _unused_ const char *const *input,
 		     struct strbuf *result)
 {
@@ -85,7 +85,7 @@ static void describe(const struct words *options, _unused_ const char *const *in
 
 	for (size_t i = 0; i < usage.n_instances; i++)
 		instances[i] = (struct instance_usage){
-			.instance = (char *[]){ "e", "d", "c", "b", "a" }[i],
+			.instance = (char *[]){ "b", "a", "c", "d", "e" }[i],
 			.ns = "shop",
 			.service = "web",
 			.slot = (int64_t)i,
@@ -106,8 +106,8 @@ static const struct row reports[] = {
 	  { "sizes=20,400,10,50,300" },
 	  LARGEST "shop/web.1 400 MiB, shop/web.4 300 MiB, shop/web.3 50 MiB" },
 	{ "equal ones go by their ids",
-	  { "sizes=20,20" },
-	  LARGEST "shop/web.1 20 MiB, shop/web.0 20 MiB" },
+	  { "sizes=20,20,20" },
+	  LARGEST "shop/web.1 20 MiB, shop/web.0 20 MiB, shop/web.2 20 MiB" },
 	{ "one without a figure is omitted", { "sizes=0,20,-1" }, LARGEST "shop/web.1 20 MiB" },
 };
 

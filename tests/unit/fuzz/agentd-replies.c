@@ -41,7 +41,7 @@ static void container(const char *bytes, size_t size)
 
 static void pull(struct cursor *c)
 {
-	struct pull_layers layers = { MAP_INIT, NULL, NULL };
+	struct pull_layers layers = { .map = MAP_INIT };
 	int64_t done = 0, total = 0;
 
 	while (cursor_left(c)) {
