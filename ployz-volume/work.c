@@ -91,6 +91,15 @@ static int run_disk(const struct work *work, struct failure *failure)
 	return 0;
 }
 
+static int run_sync(_unused_ const struct work *work, struct failure *failure)
+{
+	_cleanup_close_ int directory = open(SANDBOX_VOLUME, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (directory < 0 || fsync(directory) < 0)
+		return fail_errno(failure, errno, "sync the directory");
+	return 0;
+}
+
 static int add_path(const struct change *change, void *paths)
 {
 	rsync_add_path(paths, change->path);
@@ -290,6 +299,7 @@ static const struct {
 	[JOB_FILES] = { files_count, PATH },
 	[JOB_DISK] = { run_disk, PATH },
 	[JOB_SWAP] = { partial_swap, PATH | WRITES | NAME },
+	[JOB_SYNC] = { run_sync, PATH },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },

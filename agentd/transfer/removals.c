@@ -95,6 +95,36 @@ static void drop_state(struct removal *removal)
 	finish(removal, failure_write_hint(r), reason);
 }
 
+static void on_synced(const struct volume_step *step, void *userdata)
+{
+	struct removal *removal = userdata;
+
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	removal->job = NULL;
+	if (step->state == VOLUME_STEP_FAILED)
+		log_warning("cannot write the removal of %s to the disk: %s; continuing",
+			    removal->name, step->reason);
+	drop_state(removal);
+}
+
+/* The engine does not sync a deletion. A file system keeps the order of the two removals, so that
+ * matters only if the state is on another one. */
+static void sync_deletion(struct removal *removal)
+{
+	const char *root = removal->agentd->engine->root;
+	_cleanup_free_ char *volumes = root ? xasprintf("%s/volumes", root) : NULL;
+	_cleanup_free_ char *theirs = root ? disk_device(volumes) : NULL;
+	_cleanup_free_ char *ours = disk_device(removal->agentd->config->daemon.state);
+
+	if (!theirs || streq(ours, theirs))
+		drop_state(removal);
+	else
+		removal->job = job_start(removal->agentd,
+					 &(struct volume_job){ .kind = JOB_SYNC, .path = volumes },
+					 -1, on_synced, removal);
+}
+
 static void on_deleted(const struct engine_answer *answer, void *userdata)
 {
 	struct removal *removal = userdata;
@@ -102,7 +132,7 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 	removal->request = NULL;
 	if (engine_ok(answer) || answer->status == 404) {
 		log_info("removed engine volume %s", removal->name);
-		drop_state(removal);
+		sync_deletion(removal);
 	} else if (answer->error == 0 && ++removal->attempts < REMOVAL_ATTEMPTS) {
 		timer_arm(removal->next, REMOVAL_RETRY_USEC);
 	} else {

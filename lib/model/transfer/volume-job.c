@@ -19,6 +19,7 @@ const char *const job_kind_names[] = {
 	[JOB_DISK] = "disk",
 	[JOB_SIGNAL] = "signal",
 	[JOB_SWAP] = "swap",
+	[JOB_SYNC] = "sync",
 	[JOB_SUBVOLUME] = "subvolume",
 	[JOB_SNAPSHOT] = "snapshot",
 	[JOB_DESTROY] = "destroy",

@@ -39,6 +39,7 @@ enum job_kind {
 	/* Exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`. With
 	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
 	JOB_SWAP,
+	JOB_SYNC, /* writes the entries of the directory to the disk */
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
