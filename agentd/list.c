@@ -1,7 +1,6 @@
 /* List: answers agentd.list with this machine's containers as the engine currently reports them. */
 #include "agentd/agentd.h"
 
-
 /* An answer in progress, waiting for the container list and for the inspection of each requested
  * image. */
 struct listing {
@@ -27,7 +26,8 @@ static void disk_space(const struct agentd *agentd, struct agent_listed *listed)
 	if (!root || disk_read(root, &disk) < 0)
 		return;
 	listed->disk = (uint64_t)disk_size(&disk);
-	listed->disk_free = disk.free_bytes + (uint64_t)old_images_totals(agentd->old_images)->bytes;
+	listed->disk_free =
+		disk.free_bytes + (uint64_t)old_images_totals(agentd->old_images)->bytes;
 }
 
 static void add_reservations(const struct agentd *agentd, struct agent_listed *listed)

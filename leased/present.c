@@ -19,7 +19,8 @@ static void on_head(const struct stream_entry *entry, void *userdata)
 	_cleanup_free_ char *ns = NULL;
 	const bool removed =
 		head_decode(entry->subject, entry->data, entry->size, &head, NULL) == 0 &&
-		head->revision && head_is_empty(head) && !head->open && !head->n_grants;
+		head->revision && head_is_empty(head) && !head->open && !head->down &&
+		!head->n_grants;
 
 	present->last = entry->sequence;
 	if (!subject_match(SUBJECT_NAMESPACE, entry->subject, &ns, NULL))
@@ -88,7 +89,8 @@ struct present *present_new(struct bus *bus)
 	return present;
 }
 
-/* A reading by names takes each head twice, so it pays only if most namespaces are removed. */
+/* A follower reads the last entry of each of its filters once more, so a filter for each namespace
+ * pays only if most namespaces are removed. */
 json_t *present_status(struct present *present)
 {
 	json_t *names = NULL;

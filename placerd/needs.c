@@ -83,9 +83,9 @@ static void on_copies(void *userdata)
 	const struct snapshot *snapshot = search->inquiry.snapshot;
 
 	for (size_t i = 0; i < snapshot->n_members; i++)
-		*array_add(search->copies.items, search->copies.count) = (struct machine_copies){
-			snapshot->members[i].member->id, snapshot->members[i].copies
-		};
+		*array_add(search->copies.items, search->copies.count) =
+			(struct machine_copies){ snapshot->members[i].member->id,
+						 snapshot->members[i].copies };
 	read_next(search);
 }
 
@@ -99,6 +99,13 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 		failure_set(&why, FAILURE_FAILED, "run `ployzctl doctor`",
 			    "the last entry of namespace %s cannot be decoded",
 			    snapshot->unreadable[0]);
+		failure = &why;
+	}
+	/* A store that has lost its entries would make every image unneeded. */
+	if (!failure &&
+	    !snapshot_member(snapshot, search->inquiry.placerd->config->daemon.machine)) {
+		failure_set(&why, FAILURE_NOT_READY, "run `ployzctl doctor`",
+			    "the store has no record of this machine");
 		failure = &why;
 	}
 	if (failure)

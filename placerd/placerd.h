@@ -43,7 +43,7 @@ struct placerd {
 	LIST_HEAD(, gathering) gatherings;   /* plans in progress */
 	LIST_HEAD(, probing) probings;	     /* probes of this machine in progress */
 	LIST_HEAD(, assessment) assessments; /* answers to placerd.risk in progress */
-	LIST_HEAD(, need_search) searches; /* answers to placerd.image.needs in progress */
+	LIST_HEAD(, need_search) searches;   /* answers to placerd.image.needs in progress */
 	struct map sizes;		     /* machine → its last measured listing; see sizes.c */
 	struct snapshot *last;		     /* of the last plan, or NULL */
 	struct preview *preview;	     /* the last plan for ployzctl, or NULL */
@@ -104,7 +104,7 @@ struct inquiry {
 	loop_fn done; /* called from the loop when no answer is pending */
 	void *userdata;
 	struct deadline deadline; /* of the request that it serves */
-	bool unprobed; /* all members are asked for their copies */
+	bool unprobed;		  /* all members are asked for their copies */
 	struct bus_scatter *probes, *copies;
 	struct probing *own; /* probe of this machine, made without the bus */
 };

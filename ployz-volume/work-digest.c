@@ -33,8 +33,8 @@ int work_digest(const struct work *work, struct sums *sums, struct failure *fail
 	memcpy(report->digest, survey.digest, sizeof(survey.digest));
 	memcpy(report->contents, survey.contents, sizeof(survey.contents));
 	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");
-	/* The next refresh then computes new sums. If the removal fails, the old ones stay valid.
-	 */
+	/* Bloated sums are removed, and the next refresh computes new ones. They stay valid if that
+	 * fails. */
 	if (sums && work->job->listing && sums_are_bloated(sums, &survey))
 		sums_forget(work->state, work->job->listing);
 	return survey_refuse(&survey, failure);

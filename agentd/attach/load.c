@@ -12,8 +12,8 @@
 #include "agentd/image/oci.h"
 
 /* The file, the engine's copy of it and the image are on the disk at the same time. */
-#define ROOM_STEP_BYTES (64LL << 20)
 #define UPLOAD_COPIES 3
+#define ROOM_STEP_BYTES (64LL << 20)
 #define UNPACK_BYTES ((size_t)128 << 10) /* for each turn of the loop */
 #define LOADED_NAME "Loaded image: "
 
@@ -86,7 +86,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(load, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
-	old_images_note_brought(load->client->agentd->old_images, seen->digest);
+	old_images_note_needed(load->client->agentd->old_images, seen->digest, load->name, true);
 	close(fd_steal(&load->file));
 	r = stored_flush(load->client->agentd, load->name, on_flushed, load, &load->flush);
 	if (r < 0)
@@ -310,7 +310,8 @@ static bool awaits_room(struct load *load)
 	}
 	if (!load->has_room)
 		load->has_room = !old_images_make_room(agentd->old_images,
-						       load->room_bytes + ROOM_STEP_BYTES,
+						       (UPLOAD_COPIES - 1) * load->room_bytes +
+							       ROOM_STEP_BYTES,
 						       CLAIM_ORDINARY, &load->room_pass);
 	if (load->has_room)
 		return false;
@@ -323,7 +324,8 @@ static bool awaits_room(struct load *load)
 /* The engine unpacks the archive. Returns false after failing the client. */
 static bool check_engine_room(const struct load *load)
 {
-	if (disk_room_at(load->client->agentd->engine->root, CLAIM_ORDINARY) >= (int64_t)load->size)
+	if (disk_room_at(load->client->agentd->engine->root, CLAIM_ORDINARY) >=
+	    (UPLOAD_COPIES - 1) * (int64_t)load->size)
 		return true;
 	fail(load, FAILURE_FAILED, "free up space on that disk, then " NEXT_REPEAT,
 	     "the disk of the container engine has no room for it");

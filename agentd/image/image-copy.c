@@ -27,10 +27,11 @@ struct content {
 struct copy {
 	struct agentd *agentd;
 	char *id, *from;
+	char *built; /* as in struct image_offer */
 	enum room_claim claim;
 	int64_t lacked_bytes; /* see copy_lacked_bytes() */
-	char *config_id; /* digest of the configuration; differs from an id of containerd */
-	char *loaded;	 /* the id that this machine's engine has printed, or NULL */
+	char *config_id;      /* digest of the configuration; differs from an id of containerd */
+	char *loaded;	      /* the id that this machine's engine has printed, or NULL */
 	loop_fn progress;
 	void (*done)(const char *error, void *userdata);
 	void *userdata;
@@ -151,7 +152,9 @@ static void on_offer(const struct failure *failure, void *answer, void *userdata
 static void ask_offer(void *userdata)
 {
 	struct copy *copy = userdata;
-	const struct image_offer request = { .digest = copy->id, .claim = (int)copy->claim };
+	const struct image_offer request = { .digest = copy->id,
+					     .claim = (int)copy->claim,
+					     .built = copy->built };
 
 	bus_ask(copy->agentd->daemon->bus, SUBJECT_IMAGE_OFFER, copy->from, &request,
 		COPY_OFFER_USEC, on_offer, copy, &copy->offer_request);
@@ -331,14 +334,17 @@ static int open_archive(struct copy *copy)
 	return copy->archive < 0 ? -errno : 0;
 }
 
-/* The archive and the unpacked layers exist at the same time. */
+/* The engine copies the archive before it unpacks the layers. A recovery tries without room for
+ * that copy, which not every engine makes. */
 static bool has_space(struct copy *copy)
 {
 	const char *state = copy->agentd->config->daemon.state, *root = copy->agentd->engine->root;
 	_cleanup_free_ char *own = disk_device(state), *engines = root ? disk_device(root) : NULL;
-	const int64_t bytes = (int64_t)copy->archive_size * (streq(own, engines) ? 2 : 1);
+	const int64_t size = (int64_t)copy->archive_size;
+	const int copies = 1 + (copy->claim != CLAIM_RECOVERY) + streq(own, engines);
+	const int64_t bytes = copies * size;
 
-	if (disk_room_at(state, copy->claim) >= bytes && disk_room_at(root, copy->claim) >= bytes)
+	if (disk_room_at(state, copy->claim) >= size && disk_room_at(root, copy->claim) >= bytes)
 		return true;
 	copy->lacked_bytes = bytes;
 	return false;
@@ -553,16 +559,18 @@ static void on_limit(void *userdata)
 	finish(userdata, "the copy timed out after an hour");
 }
 
-struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, enum room_claim claim, loop_fn progress,
-		      void (*done)(const char *error, void *userdata), void *userdata)
+struct copy *copy_new(struct agentd *agentd, const struct image_offer *offer, const char *from,
+		      loop_fn progress, void (*done)(const char *error, void *userdata),
+		      void *userdata)
 {
 	struct copy *copy = xcalloc(1, sizeof(*copy));
 	sd_event *loop = agentd->daemon->loop;
 
 	copy->agentd = agentd;
-	copy->id = xstrdup(id);
+	copy->id = xstrdup(offer->digest);
+	copy->built = xstrdup(offer->built);
 	copy->from = xstrdup(from);
-	copy->claim = claim;
+	copy->claim = (enum room_claim)offer->claim;
 	copy->progress = progress;
 	copy->done = done;
 	copy->userdata = userdata;
@@ -607,6 +615,7 @@ void copy_free(struct copy *copy)
 	timer_free(copy->limit);
 	free(copy->error);
 	free(copy->id);
+	free(copy->built);
 	free(copy->config_id);
 	free(copy->loaded);
 	free(copy->from);

@@ -57,15 +57,20 @@ static void export_free(void *p)
 	free(e);
 }
 
-/* The archive is temporary, so that of a spare may take as much as any other. */
+/* The archive is temporary, so a spare's archive need not leave a tenth of the disk. */
 static struct export *export_new(struct exports *exports, const struct image_offer *offer)
 {
 	struct export *e = xcalloc(1, sizeof(*e));
 
 	e->exports = exports;
 	e->id = xstrdup(offer->digest);
-	e->image = image_export_new(exports->agentd, e->id,
-				    offer->claim == CLAIM_RECOVERY ? CLAIM_RECOVERY : CLAIM_ORDINARY);
+	if (offer->built)
+		old_images_note_needed(exports->agentd->old_images,
+				       image_ids_local(&exports->agentd->image_ids, NULL, e->id),
+				       offer->built, true);
+	e->image =
+		image_export_new(exports->agentd, e->id,
+				 offer->claim == CLAIM_RECOVERY ? CLAIM_RECOVERY : CLAIM_ORDINARY);
 	return e;
 }
 

@@ -55,9 +55,10 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 /* Records that agentd has fetched, copied or started the image. `ns` may be NULL. An error is
  * logged. */
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id);
-/* The same for an image that has just arrived; `id` is the engine's. */
-void stored_mark_brought(const struct agentd *agentd, const char *id);
-bool stored_is_marked(const struct agentd *agentd, const char *id);
+/* Renews the mark of an image that a command needs under `name`. Unless it is `brought`, an image
+ * without a mark gets none. `id` is the engine's. */
+void stored_mark_needed(const struct agentd *agentd, const char *id, const char *name,
+			bool brought);
 /* Removes the marks of the images that something else has deleted. */
 void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_images *list);
 /* `failure` may be NULL. The callback may take the list's contents. The survey is freed after it.
@@ -198,9 +199,9 @@ struct copy;
 /* `progress` is called when data arrives. `done` is called once: with an error, or with NULL after
  * the engine has loaded the image (without a tag). Neither callback is called before this function
  * returns. */
-struct copy *copy_new(struct agentd *agentd, const char *id, const char *from,
-		      enum room_claim claim, loop_fn progress,
-		      void (*done)(const char *error, void *userdata), void *userdata);
+struct copy *copy_new(struct agentd *agentd, const struct image_offer *offer, const char *from,
+		      loop_fn progress, void (*done)(const char *error, void *userdata),
+		      void *userdata);
 /* Returns the engine's id of the loaded image, borrowed. */
 const char *copy_loaded(const struct copy *copy);
 /* Returns the error of an image load, or NULL, and sets *loaded to the id of an image without a tag

@@ -8,9 +8,8 @@
 /* The first request waits this long for an image that is here, which saves a second request. */
 #define FIRST_ANSWER_USEC 200000ULL
 #define FRESH_MS (3600 * 1000LL) /* an image that is younger was built for its deploy */
-#define ENDED_JOB_USEC                                                                      \
-	(3600 * 1000000ULL)	      /* a machine with spares is never told to forget them \
-				       */
+/* An unlock ends the jobs of a deploy, but a machine that only keeps spares is never locked. */
+#define ENDED_JOB_USEC (3600 * 1000000ULL)
 #define PULL_NOISE_BYTES (16LL << 20) /* what others may write while a pull brings nothing */
 #define UNPACKED_FACTOR 4 /* the room that a pull takes, as a multiple of its download */
 
@@ -359,27 +358,23 @@ static int record_ids(const struct image_job *job)
 	return r < 0 ? r : image_ids_set(ids, job->ns, job->digest, job->seen->digest);
 }
 
-/* An image that a user has had on the machine for some time stays the user's. */
-static bool is_brought(const struct image_job *job, const struct image_seen *seen)
+/* An image that a user has had on a machine for some time stays the user's. `seen` may be NULL. */
+static bool is_built_for_deploy(const struct image_job *job, const struct image_seen *seen)
 {
 	const int64_t now_ms = (int64_t)(time_now_usec() / 1000);
 
-	if (job->copy || (job->fetched && !job->layers.unchanged))
-		return true;
-	return !stored_is_marked(job->images->agentd, seen->digest) &&
-	       (str_starts(job->name, IMAGE_BUILT) || now_ms - seen->built_ms < FRESH_MS);
+	return str_starts(job->name, IMAGE_BUILT) || (seen && now_ms - seen->built_ms < FRESH_MS);
 }
 
 static void note_arrival(struct image_job *job, const struct image_seen *seen)
 {
 	const struct agentd *agentd = job->images->agentd;
+	const bool arrived = job->copy || (job->fetched && !job->layers.unchanged);
 
-	if (!is_brought(job, seen)) {
-		if (job->fetched)
-			stored_mark(agentd, NULL, seen->digest);
-		return;
-	}
-	old_images_note_brought(agentd->old_images, seen->digest);
+	old_images_note_needed(agentd->old_images, seen->digest, job->name,
+			       arrived || is_built_for_deploy(job, seen));
+	if (job->fetched)
+		stored_mark(agentd, NULL, seen->digest);
 	if (job->claim == CLAIM_SPARE)
 		old_images_note_committed(agentd->old_images, seen->digest);
 }
@@ -437,7 +432,8 @@ static void take(struct image_job *job, const struct image_seen *seen, bool name
 
 /* --- room */
 
-/* The first attempt of a recovery also leaves room, if old images could give it. */
+/* While the machine has old images, the pull of a recovery stops at the ordinary reserve. It is
+ * repeated without a reserve when they are being deleted. */
 static enum room_claim claim_of(const struct image_job *job)
 {
 	const struct old_totals *old = old_images_totals(job->images->agentd->old_images);
@@ -460,8 +456,7 @@ static void await_room(void *userdata)
 {
 	struct image_job *job = userdata;
 
-	if (old_images_make_room(job->images->agentd->old_images, job->lacked_bytes,
-				 job->claim == CLAIM_SPARE ? CLAIM_SPARE : CLAIM_ORDINARY,
+	if (old_images_make_room(job->images->agentd->old_images, job->lacked_bytes, job->claim,
 				 &job->room_pass)) {
 		arm_room(job, await_room);
 	} else if (job->copy) {
@@ -542,6 +537,12 @@ static void on_copying(void *userdata)
 
 static void copy(struct image_job *job)
 {
+	const struct image_offer offer = {
+		.digest = (char *)source_id(job),
+		.claim = (int)job->claim,
+		.built = is_built_for_deploy(job, job->source) ? job->name : NULL,
+	};
+
 	if (!runs_here(job, job->source)) {
 		fail(job, xasprintf("cannot copy image %s from machine %s: it is built for %s, and "
 				    "this machine is %s",
@@ -549,8 +550,7 @@ static void copy(struct image_job *job)
 				    arch_name(job->images->agentd->engine->arch)));
 		return;
 	}
-	job->copy = copy_new(job->images->agentd, source_id(job), job->from, claim_of(job),
-			     on_copying, on_copied, job);
+	job->copy = copy_new(job->images->agentd, &offer, job->from, on_copying, on_copied, job);
 	job->reported = 0;
 	on_copying(job);
 }

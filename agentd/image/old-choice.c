@@ -83,8 +83,8 @@ static int64_t shared_bytes(const struct old_input *input, const struct stored_i
 	return -1;
 }
 
-/* The engine does not say which layers are shared, so their size stands for them. Returns true if
- * `bases` has lacked these. */
+/* The engine reports only the size of the shared layers, so equal sizes are taken for the same
+ * layers. Returns true if the size is new in `bases`. */
 static bool add_base(struct map *bases, int64_t bytes)
 {
 	_cleanup_free_ char *key = xasprintf("%lld", (long long)bytes);

@@ -24,14 +24,15 @@ struct old_images {
 	struct old_totals totals;
 	uint64_t next_usec, rest_usec; /* boot-time clock: the next pass, and the earliest one */
 	uint64_t brought_usec;	       /* the first arrival since the budget was applied; 0: none */
-	int64_t wanted_bytes;	       /* beside the free tenth */
+	int64_t wanted_bytes;	       /* to be freed in addition to a tenth of the disk */
 	bool awaited;		       /* a further pass must begin at once */
 	bool was_short;
 	uint64_t begun, ended; /* numbers of passes */
 
 	/* The current pass: */
 	uint64_t began_usec;
-	bool applies_budget;
+	bool applies_budget, owes_budget;
+	bool unmeasured; /* the totals lack the sizes */
 	struct stored_survey *survey;
 	struct bus_request *asking;
 	struct engine_request *measuring;
@@ -122,6 +123,10 @@ static void delete_next(struct old_images *old)
 	if (old->was_short && read_disk(old, &disk))
 		bytes += disk_size(&disk) / EXTRA_DIVISOR;
 	if (!old->n_untried || !(exceeds || is_short(old, bytes))) {
+		if (old->unmeasured && old->n_untried)
+			old_images_recount(old);
+		if (old->owes_budget && old->n_untried)
+			old->brought_usec = old->began_usec;
 		end(old, is_short(old, 0) ? SHORT_USEC : COUNT_USEC);
 		return;
 	}
@@ -170,15 +175,14 @@ static void on_usage(const struct engine_answer *answer, void *userdata)
 	delete_all(old);
 }
 
-/* An older engine measures all volumes with the layers, and work that needs room must not wait for
- * that. Another pass applies the budget. */
+/* Deletes without the sizes of the shared layers, because an older engine needs minutes for them.
+ * The budget needs these sizes, and is left to another pass. */
 static void delete_for_room(struct old_images *old)
 {
 	engine_cancel(steal(old->measuring));
-	if (old->applies_budget)
-		old->brought_usec = old->began_usec;
+	old->owes_budget = old->applies_budget;
 	old->applies_budget = false;
-	old_images_recount(old);
+	old->unmeasured = true;
 	delete_all(old);
 }
 
@@ -246,7 +250,7 @@ static void begin(struct old_images *old)
 	old->begun++;
 	old->began_usec = boot_now_usec();
 	old->next_usec = UINT64_MAX;
-	old->awaited = false;
+	old->awaited = old->owes_budget = old->unmeasured = false;
 	old->applies_budget = old->brought_usec != 0;
 	old->brought_usec = 0;
 	old->survey = stored_survey_new(old->agentd, NULL, on_listed, old);
@@ -299,11 +303,11 @@ bool old_images_make_room(struct old_images *old, int64_t bytes, enum room_claim
 	return old->ended < *pass && disk_room_at(old->agentd->engine->root, claim) < bytes;
 }
 
-void old_images_note_brought(struct old_images *old, const char *id)
+void old_images_note_needed(struct old_images *old, const char *id, const char *name, bool brought)
 {
-	stored_mark_brought(old->agentd, id);
+	stored_mark_needed(old->agentd, id, name, brought);
 	map_remove(&old->committed, id);
-	if (!old->brought_usec)
+	if (brought && !old->brought_usec)
 		old->brought_usec = boot_now_usec();
 }
 

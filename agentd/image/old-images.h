@@ -57,7 +57,7 @@ void old_images_free(struct old_images *old);
 /* Call it once a second. */
 void old_images_poll(struct old_images *old);
 /* These take the engine's id. The first one also marks the image. */
-void old_images_note_brought(struct old_images *old, const char *id);
+void old_images_note_needed(struct old_images *old, const char *id, const char *name, bool brought);
 void old_images_note_committed(struct old_images *old, const char *id);
 /* Has the totals renewed soon. */
 void old_images_recount(struct old_images *old);

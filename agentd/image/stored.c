@@ -1,8 +1,10 @@
 /* Stored images: lists the engine's images, and deletes one on request. An empty file in
  * used-images/ marks each image that agentd has fetched, copied or started. A second one, whose
- * name ends with BROUGHT, permits agentd to delete the image by itself. */
+ * name ends with BROUGHT, permits agentd to delete the image by itself. It lists the names that
+ * Ployz has used for the image, because an image with any other name is also its user's. */
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
+#include "lib/model/rules/image-needs.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -10,6 +12,7 @@
 #define LIST_USEC (12 * 1000000ull) /* for each of two requests; the client waits for 30 s */
 #define FULL_RETRIES 16		    /* for each tag, and for the digests of an image */
 #define BROUGHT ".brought"
+#define NAMES_MAX_BYTES ((size_t)64 << 10)
 
 struct stored_survey {
 	struct agentd *agentd;
@@ -129,17 +132,50 @@ void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
 	write_mark(agentd, image_ids_local(&agentd->image_ids, ns, id), "");
 }
 
-/* An image that has only the first mark is from an earlier release, or was found here. */
-void stored_mark_brought(const struct agentd *agentd, const char *id)
+/* Returns the names in the mark BROUGHT, which the caller owns, or NULL without that mark. */
+static char **read_names(const struct agentd *agentd, const char *id)
 {
-	if (!has_mark(agentd, id, ""))
-		write_mark(agentd, id, BROUGHT);
-	write_mark(agentd, id, "");
+	_cleanup_free_ char *path = mark_path(agentd, id, BROUGHT), *text = NULL;
+
+	if (file_read(path, NAMES_MAX_BYTES, &text, NULL) < 0)
+		return NULL;
+	return strv_split(text, "\n") ?: xcalloc(1, sizeof(char *));
 }
 
-bool stored_is_marked(const struct agentd *agentd, const char *id)
+static void add_name(const struct agentd *agentd, const char *id, const char *name)
 {
-	return has_mark(agentd, id, "");
+	_cleanup_(strv_freep) char **names = read_names(agentd, id);
+	_cleanup_free_ char *path = mark_path(agentd, id, BROUGHT), *line = xasprintf("%s\n", name);
+	_cleanup_close_ int fd = -1;
+	int r = 0;
+
+	if (!names || strv_contains(names, name))
+		return;
+	fd = open(path, O_WRONLY | O_APPEND | O_CLOEXEC);
+	r = fd < 0 ? -errno : fd_write(fd, line, strlen(line));
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write %s", path);
+}
+
+static bool is_brought(const struct agentd *agentd, const struct stored_image *image)
+{
+	_cleanup_(strv_freep) char **names = read_names(agentd, image->id);
+
+	return names && image->idle_s != USAGE_UNKNOWN && image_has_only_names(image, names);
+}
+
+/* An image that has only the first mark is from an earlier release, or was found here. */
+void stored_mark_needed(const struct agentd *agentd, const char *id, const char *name, bool brought)
+{
+	const bool marked = layers_digest_valid(id) && has_mark(agentd, id, "");
+
+	if (!marked && !brought)
+		return;
+	if (!marked)
+		write_mark(agentd, id, BROUGHT);
+	write_mark(agentd, id, "");
+	if (layers_digest_valid(id))
+		add_name(agentd, id, name);
 }
 
 /* --- a survey */
@@ -318,7 +354,7 @@ static void add_image(struct stored_survey *survey, const char *id, const json_t
 		if (json_is_string(tag) && !strstr(json_string_value(tag), "<none>"))
 			strv_push(&image->tags, xstrdup(json_string_value(tag)));
 	image->aliases = image_ids_aliases(&survey->agentd->image_ids, id);
-	image->brought = image->idle_s != USAGE_UNKNOWN && has_mark(survey->agentd, id, BROUGHT);
+	image->brought = is_brought(survey->agentd, image);
 	image->used = is_in_use(survey->agentd, image);
 }
 
@@ -354,8 +390,8 @@ struct stored_survey *stored_survey_new(struct agentd *agentd, const char *doome
 	return survey;
 }
 
-/* A mark would make the same image Ployz's own when its user gets it again. A recent mark may be
- * of an image that has arrived after the list. */
+/* If a user pulled such an image later, its old mark would permit its deletion. A recent mark
+ * stays, because its image may have arrived after the list was made. */
 void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_images *list)
 {
 	_cleanup_free_ char *directory = mark_path(agentd, "", "");

@@ -35,7 +35,8 @@ static bool check_room(struct transfer *transfer, const struct volume_step *step
 	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
 	_cleanup_free_ char *needs = size_human((uint64_t)transfer->source_bytes);
 
-	transfer->warning = room_warning(transfer->agentd->config->daemon.machine, left, disk_bytes);
+	transfer->warning =
+		room_warning(transfer->agentd->config->daemon.machine, left, disk_bytes);
 	if (!reserve || left >= reserve)
 		return true;
 	transfer_fail(transfer, "free space there, and " NEXT_REPEAT,

@@ -89,9 +89,11 @@ static bool set_marks(struct transfer *transfer)
 
 static void create(struct transfer *transfer)
 {
+	const char *source = transfer->order->source;
 	_cleanup_json_ json_t *body =
-		json_pack("{s:s, s:s, s:o*}", "Name", transfer->name, "Driver", "local",
-			  "DriverOpts", options_of(transfer));
+		json_pack("{s:s, s:s, s:o*, s:o*}", "Name", transfer->name, "Driver", "local",
+			  "DriverOpts", options_of(transfer), "Labels",
+			  source ? json_pack("{s:s}", LABEL_ADOPTED, source) : NULL);
 
 	if (set_marks(transfer))
 		engine_ask(transfer->agentd->engine, "POST", "/volumes/create", body, ENGINE_USEC,
@@ -110,7 +112,10 @@ bool creation_awaits_images(struct transfer *transfer, int64_t bytes, loop_fn ag
 	struct old_images *old = transfer->agentd->old_images;
 
 	if (is_for_pool(transfer) || !old_images_share_disk(old) ||
-	    !old_images_make_room(old, bytes, CLAIM_ORDINARY, &transfer->room_pass))
+	    !old_images_make_room(old, bytes,
+				  transfer->order->claim == CLAIM_RECOVERY ? CLAIM_RECOVERY
+									   : CLAIM_ORDINARY,
+				  &transfer->room_pass))
 		return false;
 	retry_for_room(transfer, again);
 	return true;

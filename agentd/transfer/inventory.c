@@ -26,7 +26,7 @@ static void engine_volume_free(void *p)
 	free(volume->path);
 	free(volume->error);
 	free(volume->device);
-	free(volume->project);
+	free(volume->adopted);
 	strv_free(volume->users);
 	free(volume->running);
 	strv_free(volume->writers);
@@ -57,8 +57,7 @@ static void add_volume(struct map *volumes, const char *pool, const json_t *json
 		return;
 	volume = xcalloc(1, sizeof(*volume));
 	volume->device = xstrdup(device);
-	volume->project =
-		xstrdup(text_of(json_object_get(json, "Labels"), "com.docker.compose.project"));
+	volume->adopted = xstrdup(text_of(json_object_get(json, "Labels"), LABEL_ADOPTED));
 	volume->in_pool = device && streq(device, subvolume);
 	if (driver && !streq(driver, "local"))
 		volume->error = xasprintf(

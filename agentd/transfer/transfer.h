@@ -18,6 +18,7 @@
 #define REMOVAL_HEAD_USEC (2 * 1000000ull)  /* timeout for reading the head */
 /* A receiver that is being ended can still create files, and the deletion then fails. */
 #define REMOVAL_ATTEMPTS 4
+#define LABEL_ADOPTED "ployz.adopted" /* see struct engine_volume */
 #define REMOVAL_RETRY_USEC 250000ull
 #define NEXT_ENGINE "run `docker info` on that machine to check the engine"
 #define INPUT_USEC (60 * 1000000ull) /* time for the operator to connect with an archive */
@@ -33,7 +34,7 @@ struct engine_volume {
 	char *path;    /* its directory; NULL: its files cannot be copied */
 	char *error;   /* the reason if `path` is NULL */
 	char *device;  /* what it mounts, or NULL */
-	char *project; /* of Compose, or NULL */
+	char *adopted; /* the engine volume from which it was copied by an adoption, or NULL */
 	char **users;  /* names of the containers */
 	char *running; /* one of them that is running, or NULL */
 	/* Ids of the containers that mount it writable and run, or are paused. */

@@ -15,7 +15,7 @@ enum room_use {
 	ROOM_VOLUMES,
 	ROOM_COPIES, /* snapshots and replaced copies, which `volume prune` deletes */
 	ROOM_STANDBYS,
-	ROOM_ORIGINALS, /* the volumes of the Compose projects that were taken over */
+	ROOM_ORIGINALS, /* the volumes that a takeover or an adoption has copied */
 	ROOM_LOGS,
 	ROOM_STORE,
 	ROOM_OTHER, /* the rest; it is not measured */
@@ -24,6 +24,7 @@ enum room_use {
 struct room {
 	uint64_t bytes[ROOM_USES];
 	uint64_t files[ROOM_USES]; /* the engine does not count those of images */
+	char originals[200];	   /* the names of ROOM_ORIGINALS that fit, each after a space */
 	bool prunable_images;	   /* `image prune --keep 1` deletes one */
 	bool incomplete;	   /* a measurement has failed */
 };

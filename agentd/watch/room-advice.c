@@ -127,8 +127,11 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 		return xstrdup("`ployzctl volume standby NAMESPACE --on MACHINE` makes a standby "
 			       "elsewhere, and prints the command that deletes this one");
 	case ROOM_ORIGINALS:
-		return xstrdup("on that machine, `docker compose down -v` in the directory of the "
-			       "project deletes them; after a takeover, Ployz uses its own copies");
+		return xasprintf(
+			"on that machine, `docker compose down` in the project's directory "
+			"and then `docker volume rm%s` delete the data from before the "
+			"takeover",
+			room->originals);
 	case ROOM_LOGS:
 		return xstrdup("a lower `log` limit in the manifests shortens the logs");
 	case ROOM_OTHER:
@@ -141,8 +144,8 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 	}
 }
 
-/* The largest use with a step comes first. What nothing uses follows; on a full disk it
- * helps even if it is small. */
+/* The largest use with a step comes first. Unneeded images, copies and originals follow; on a full
+ * disk it helps even if it is small. */
 struct next_step room_step(const struct room *room, const struct disk *disk, const char *path)
 {
 	const struct ranking ranking = rank(room, disk);

@@ -116,19 +116,34 @@ static enum room_use use_of(const struct volume_copy *copy)
 		       : ROOM_VOLUMES;
 }
 
-/* Whether the volume is of a stopped Compose project whose namespace runs here. */
-static bool is_original(const struct agentd *agentd, const struct engine_volume *volume)
+/* Whether a takeover or an adoption has copied the volume, and its copy has taken its place. */
+static bool is_original(const struct map *volumes, const char *name)
 {
-	for (struct map_item *i = NULL; !volume->running && (i = map_next(&agentd->controls, i));)
-		if (streq(((const struct control *)i->value)->fact->ns, volume->project))
+	const struct engine_volume *original = map_get(volumes, name);
+
+	for (struct map_item *i = NULL; !original->running && (i = map_next(volumes, i));) {
+		const struct engine_volume *copy = i->value;
+
+		if (streq(copy->adopted, name) && copy->running)
 			return true;
+	}
 	return false;
 }
 
-/* The volumes of other programs count as other files. */
-static void add_volume(struct room_survey *survey, const char *name,
-		       const struct engine_volume *volume)
+static void add_original(struct room_survey *survey, const char *name, const char *path)
 {
+	char *names = survey->room.originals;
+	const size_t length = strlen(names), left = sizeof(survey->room.originals) - length;
+
+	add(survey, ROOM_ORIGINALS, path);
+	if (contains(survey, path) && strlen(name) + 1 < left)
+		snprintf(names + length, left, " %s", name);
+}
+
+/* The volumes of other programs count as other files. */
+static void add_volume(struct room_survey *survey, const struct map *volumes, const char *name)
+{
+	const struct engine_volume *volume = map_get(volumes, name);
 	const struct agentd *agentd = survey->agentd;
 	_cleanup_(volume_copy_freep) struct volume_copy *named = codec_new(&volume_copy_schema);
 
@@ -138,8 +153,8 @@ static void add_volume(struct room_survey *survey, const char *name,
 		    volume->path);
 	else if (map_get(&agentd->image_dirs.map, name))
 		add(survey, ROOM_VOLUMES, volume->path);
-	else if (is_original(agentd, volume))
-		add(survey, ROOM_ORIGINALS, volume->path);
+	else if (is_original(volumes, name))
+		add_original(survey, name, volume->path);
 }
 
 static void on_volumes(const struct map *volumes, const char *error, void *userdata)
@@ -149,7 +164,7 @@ static void on_volumes(const struct map *volumes, const char *error, void *userd
 	survey->inventory = NULL;
 	survey->room.incomplete = error != NULL;
 	for (struct map_item *i = NULL; volumes && (i = map_next(volumes, i));)
-		add_volume(survey, i->key, i->value);
+		add_volume(survey, volumes, i->key);
 	if (contains(survey, survey->agentd->engine->root))
 		engine_ask_usage(survey->agentd->engine, on_usage, survey, &survey->request);
 	else

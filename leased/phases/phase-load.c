@@ -117,15 +117,22 @@ static enum phase_result read_release(struct rollout *r, uint64_t release)
 	return PHASE_WAIT;
 }
 
-/* Reads the release of the first of these revisions, which names earlier ones. */
+/* Reads a release that names the revisions before these. The first of them may repeat an older
+ * revision's release, which would skip that revision, so the next release is preferred. */
 static enum phase_result search_before(struct rollout *r, const struct head_revision *earlier,
 				       size_t count, int64_t to)
 {
-	if (!count || !earlier->release || earlier->revision < to ||
-	    (r->oldest_known && earlier->revision >= r->oldest_known))
+	const struct head_revision *next = earlier;
+
+	if (!count || earlier->revision < to)
 		return not_found(r, to);
-	r->oldest_known = earlier->revision;
-	return read_release(r, (uint64_t)earlier->release);
+	for (size_t i = count; i-- > 0;)
+		if (earlier[i].release != earlier->release)
+			next = &earlier[i];
+	if (!next->release || (r->oldest_known && next->revision >= r->oldest_known))
+		return not_found(r, to);
+	r->oldest_known = next->revision;
+	return read_release(r, (uint64_t)next->release);
 }
 
 static enum phase_result search_release(struct rollout *r, int64_t to)

@@ -23,7 +23,7 @@ static const char *failure_of(const struct rollout *r, const struct participant 
 }
 
 static void ask(struct rollout *r, struct participant *p, const struct plan_image *image,
-		char *name)
+		char *name, enum room_claim claim)
 {
 	struct agent_prepare prepare = { .image = image->digest,
 					 .pull = PULL_MISSING,
@@ -31,7 +31,7 @@ static void ask(struct rollout *r, struct participant *p, const struct plan_imag
 					 .from = image->machine,
 					 .source = image->source,
 					 .name = name,
-.claim = CLAIM_SPARE };
+					 .claim = (int)claim };
 
 	if (!rpc_is_due(&p->rpc, r->now_usec, p->repoll))
 		return;
@@ -87,7 +87,7 @@ static bool supply(struct rollout *r, struct participant *p, const struct head_s
 		ask(r, p,
 		    &(const struct plan_image){ .digest = service->digest,
 						.machine = service->slots[0].machine },
-		    name_of(r, service));
+		    name_of(r, service), CLAIM_ORDINARY);
 	return reason != NULL;
 }
 
@@ -108,7 +108,7 @@ static bool poll_spare(struct rollout *r, struct participant *p, const struct pl
 			"has a note until it has that spare copy",
 			p->machine, spare->service);
 	} else {
-		ask(r, p, spare, spare->source ? spare->source->image : NULL);
+		ask(r, p, spare, spare->source ? spare->source->image : NULL, CLAIM_SPARE);
 		return false;
 	}
 	rpc_clear(&p->rpc);

@@ -60,7 +60,7 @@ struct move {
 	bool verifies; /* both machines compare contents, unless the file system makes the copy */
 	bool has_partial; /* the target has a partial copy, whose size counts as room */
 	bool resumable, fits, offsite; /* as in struct volume_order */
-	int64_t needed_bytes; /* likewise */
+	int64_t needed_bytes;	       /* likewise */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct rpc peers; /* of the source, for the estimate of the pause */

@@ -5,7 +5,7 @@
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/spare.h"
 
-#define TARGETS_MAX 3		     /* machines that are tried for one copy */
+#define TARGETS_MAX 3 /* machines that are tried for one copy */
 
 /* A machine that stays in service. */
 struct location {

@@ -82,9 +82,8 @@ const struct codec_schema stored_images_schema = SCHEMA(stored_images);
 
 static const struct codec_field image_needs_fields[] = {
 	FIELD(struct image_needs, current, CODEC_STRV,
-	      .note = "the ids and names in the committed revisions"),
-	FIELD(struct image_needs, earlier, CODEC_STRV,
-	      .note = "those that rollbacks, snapshots and standbys need"),
+	      .note = "the ids and names in the revisions that run, or have a snapshot or standby"),
+	FIELD(struct image_needs, earlier, CODEC_STRV, .note = "those that only rollbacks need"),
 	FIELD_END,
 };
 const struct codec_schema image_needs_schema = SCHEMA(image_needs);

@@ -42,15 +42,16 @@ struct stored_image {
 	int64_t built_s;
 	int64_t idle_s; /* since agentd last fetched, copied or started it; USAGE_UNKNOWN: never */
 	bool used;	/* by a container or an open deploy, or as the base of another image */
-	bool brought; /* agentd deletes it when it is old */
+	bool brought;	/* agentd deletes it when it is old */
 };
 struct stored_images { /* agentd.image.list */
 	struct stored_image *images;
 	size_t n_images;
 };
-struct image_needs { /* placerd.image.needs */
-	char **current; /* the ids and names in the committed revisions */
-	char **earlier; /* those that rollbacks, snapshots and standbys need */
+struct image_needs {	/* placerd.image.needs */
+	char **current; /* the ids and names in the revisions that run, or have a snapshot or
+			   standby */
+	char **earlier; /* those that only rollbacks need */
 };
 struct image_ref { /* agentd.image.remove */
 	char *id;

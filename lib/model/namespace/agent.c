@@ -26,7 +26,7 @@ static const struct codec_field agent_unlock_fields[] = { COMMAND_FIELDS(struct 
 const struct codec_schema agent_unlock_schema = SCHEMA(agent_unlock);
 
 const char *const room_claim_names[] = { "ordinary", "spare", "recovery", NULL };
-#define CLAIM_FIELD(type) \
+#define CLAIM_FIELD(type)                                                              \
 	FIELD(type, claim, CODEC_ENUM, .flags = CODEC_OMIT, .names = room_claim_names, \
 	      .note = "decides how much of the disk stays free")
 
@@ -92,6 +92,8 @@ static const struct codec_field image_offer_fields[] = {
 	FIELD(struct image_offer, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "image id"),
 	CLAIM_FIELD(struct image_offer),
+	FIELD(struct image_offer, built, CODEC_STRING, .max = 1000,
+	      .note = "its name, if it was built on that machine for a deploy"),
 	FIELD_END,
 };
 const struct codec_schema image_offer_schema = SCHEMA(image_offer);

@@ -64,7 +64,7 @@ struct agent_prepare {
 	struct image_seen *source; /* the required image as `from` has it, or NULL */
 	char *name;		   /* the service's image, if `digest` is set; otherwise NULL */
 	char *committed;	   /* the id to answer with if the name still means that image */
-	int claim; /* enum room_claim */
+	int claim;		   /* enum room_claim */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
 extern const char *const prepared_state_names[];
@@ -77,7 +77,7 @@ struct agent_prepared {
 	int64_t done_bytes;
 	int64_t total_bytes;
 	struct image_seen *seen; /* the image as this machine has it, once it is ready */
-	char *warning; /* about the room that the image has left, or NULL */
+	char *warning;		 /* about the room that the image has left, or NULL */
 };
 /* agentd.image.copy: copies an image from another machine unless the image is already present. A
  * repeated request returns the progress as a struct agent_prepared. */
@@ -93,7 +93,8 @@ struct image_copy {
  * the export is ready, and after each broken connection. */
 struct image_offer {
 	char *digest; /* image id */
-	int claim; /* enum room_claim */
+	int claim;    /* enum room_claim */
+	char *built;  /* its name if it was built there for a deploy, so that it can become old */
 };
 struct image_blob { /* the configuration of an image, or the archive of one layer */
 	char *digest;

@@ -258,7 +258,7 @@ struct plan_request {
 	char **pull;			 /* the services that are treated as with `pull: always` */
 	struct failover_terms *failover; /* NULL for other deploys */
 	struct takeover *takeover;	 /* likewise */
-	bool for_good; /* as in struct deploy_request */
+	bool for_good;			 /* as in struct deploy_request */
 };
 DEFINE_MODEL(plan_request);
 

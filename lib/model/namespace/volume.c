@@ -191,6 +191,8 @@ static const struct codec_field volume_order_fields[] = {
 	FLAG(struct volume_order, fits, "the copy has room beside the superseded standbys"),
 	FIELD(struct volume_order, needed_bytes, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
 	      .note = "the room for which old images are deleted first"),
+	FIELD(struct volume_order, claim, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = room_claim_names, .note = "a recovery waits for room only if it lacks it"),
 	FLAG(struct volume_order, exported, "for keep: the standby is about to be exported"),
 	FLAG(struct volume_order, offsite, "for guard: also leave the mark of a backup"),
 	FIELD(struct volume_order, max_pause, CODEC_DURATION, .flags = CODEC_OMIT,

@@ -156,6 +156,7 @@ struct volume_order {
 	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
 	bool fits;	 /* it has room beside the machine's superseded standbys */
 	int64_t needed_bytes;	     /* the room that it takes, for which old images are deleted */
+	int claim;		     /* enum room_claim */
 	bool exported;		     /* for keep: the standby is about to be exported */
 	bool offsite;		     /* for guard: the capture also leaves the mark of a backup */
 	uint64_t max_pause;	     /* for freeze: µs; 0: FREEZE_USEC */

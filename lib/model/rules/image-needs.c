@@ -43,6 +43,20 @@ bool image_has_name(const struct stored_image *image, const char *name)
 	return false;
 }
 
+/* containerd's store lists a digest among the tags. */
+bool image_has_only_names(const struct stored_image *image, char *const *names)
+{
+	for (char **tag = image->tags; tag && *tag; tag++) {
+		bool known = strchr(*tag, '@') != NULL;
+
+		for (char *const *name = names; !known && *name; name++)
+			known = is_tag(*tag, *name);
+		if (!known)
+			return false;
+	}
+	return true;
+}
+
 /* --- copies */
 
 static bool has_had_volumes(const struct head *head)
@@ -84,7 +98,7 @@ static void add_copies(struct need_walk *walk, const struct machine_copies *mach
 {
 	const struct volume_listed *listed = machine->listed;
 
-	/* The copies of an empty namespace are of its last revisions, or it has given them up. */
+	/* No rollback uses the copies that `ns rm --volumes` has left on a silent machine. */
 	if (!listed && !head_is_empty(walk->head) && may_have_copy(walk->head, machine->machine))
 		walk->needs_all = true;
 	for (size_t i = 0; listed && i < listed->n_copies; i++)
@@ -139,13 +153,17 @@ static bool is_copied(const struct need_walk *walk, int64_t first, int64_t end)
 	return false;
 }
 
-/* The revisions that the list omits after a row have the images of that row. */
+/* Returns the revision after the current row. A head omits routine revisions, which have the
+ * release of the row before them. */
+static int64_t end_of_row(const struct need_walk *walk)
+{
+	return walk->at ? walk->rows[walk->at - 1].revision : INT64_MAX;
+}
+
 static bool is_needed(const struct need_walk *walk)
 {
-	const int64_t end = walk->at ? walk->rows[walk->at - 1].revision : INT64_MAX;
-
 	return walk->left > 0 || walk->needs_all ||
-	       is_copied(walk, walk->rows[walk->at].revision, end);
+	       is_copied(walk, walk->rows[walk->at].revision, end_of_row(walk));
 }
 
 static void pass_row(struct need_walk *walk)
@@ -179,11 +197,14 @@ void need_walk_take(struct need_walk *walk, const struct release *release,
 		    struct image_needs *needs)
 {
 	if (release_is_of(release, walk->head->ns, walk->rows[walk->at].revision)) {
-		/* `image prune --keep 1` keeps the revisions up to the first that counts. */
-		if (is_needed(walk))
-			add_images(walk->left == IMAGE_KEEP_REVISIONS ? &needs->current
-								      : &needs->earlier,
-				   release);
+		/* A move repeats an earlier revision's release, and that revision may have no row.
+		 */
+		const bool copied = is_copied(walk, release->revision, end_of_row(walk));
+
+		if (copied || walk->left == IMAGE_KEEP_REVISIONS)
+			add_images(&needs->current, release);
+		else if (is_needed(walk))
+			add_images(&needs->earlier, release);
 		add_rows(walk, release->earlier, release->n_earlier);
 	}
 	pass_row(walk);

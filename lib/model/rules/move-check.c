@@ -384,11 +384,10 @@ static int refuse_space(const struct move_survey *survey, int64_t needed, int64_
 	_cleanup_free_ char *needs = size_human((uint64_t)needed);
 	_cleanup_free_ char *has = size_human((uint64_t)move_room(survey));
 	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
-	_cleanup_free_ char *beside = xasprintf(", of which %s must stay free", kept);
-	_cleanup_free_ char *reason =
-		xasprintf("%s of disk space is free%s, but the %s needs %s", has,
-			  move_room(survey) >= needed ? beside : "",
-			  survey->role == ROLE_MOVE ? "move" : "copy", needs);
+	_cleanup_free_ char *beside = xasprintf(", and %s must stay free", kept);
+	_cleanup_free_ char *reason = xasprintf("%s of disk space is free%s, but the %s needs %s",
+						has, move_room(survey) >= needed ? beside : "",
+						survey->role == ROLE_MOVE ? "move" : "copy", needs);
 
 	if (move_refreshes(survey))
 		return failure_set(failure, FAILURE_REFUSED,

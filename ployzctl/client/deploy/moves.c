@@ -214,7 +214,8 @@ void moves_print(const struct moves *moves, FILE *to)
 	for (size_t i = 0; i < moves->count; i++) {
 		_cleanup_free_ char *warning = move_unverified(&moves->surveys[i]);
 		_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[i]);
-		_cleanup_free_ char *little_room = move_room_warning(moves->surveys, moves->count, i);
+		_cleanup_free_ char *little_room =
+			move_room_warning(moves->surveys, moves->count, i);
 
 		print_copy(&moves->surveys[i], to);
 		for (char **note = notes; note && *note; note++)

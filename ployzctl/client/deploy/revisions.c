@@ -180,14 +180,16 @@ int revision_list_extend(struct ployzctl *ctl, const char *domain, const char *n
 				    .from = STREAM_FROM_ALL,
 				    .take = take_release,
 				    .target = ret };
+	const int64_t first = list->count ? list->rows[0].number : 0;
 	const int r = await_scan(ctl, &scan, failure);
 
-	for (size_t known = 0; r == 0 && known < list->count;) {
-		const struct release *release = stored_release_of(ret, ns, &list->rows[0]);
+	/* The rows are read from the end, where new ones do not shift them. */
+	for (size_t read = 0; r == 0 && read < list->count; read++) {
+		const struct revision_row row = list->rows[list->count - 1 - read];
+		const struct release *release = stored_release_of(ret, ns, &row);
 
-		known = list->count;
 		for (size_t i = release ? release->n_earlier : 0; i-- > 0;)
-			if (release->earlier[i].revision < list->rows[0].number)
+			if (release->earlier[i].revision < MIN2(first, row.number))
 				add_row(list, &release->earlier[i]);
 	}
 	return r;

@@ -32,7 +32,8 @@ int drain_options_check(const struct drain_options *options)
 static int measure(struct drain_job *job)
 {
 	_cleanup_(moves_freep) struct moves *moves = NULL;
-	const int r = moves_measure(job->drain->ctl, job->plan, NULL, CLAIM_ORDINARY, &moves, &job->refusal);
+	const int r = moves_measure(job->drain->ctl, job->plan, NULL, CLAIM_ORDINARY, &moves,
+				    &job->refusal);
 
 	if (r < 0)
 		return r == -EINTR ? r : 0;

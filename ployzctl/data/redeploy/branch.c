@@ -321,6 +321,26 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
 }
 
+/* Asks only the machines of the source's volumes, so that no other one delays the branch. */
+static bool fits_at_home(struct branch *branch)
+{
+	const struct lineage *lineage = &branch->lineage;
+	_cleanup_free_ struct plan_volume *volumes = xcalloc(lineage->n_volumes, sizeof(*volumes));
+	const struct plan plan = { .ns = (char *)branch->ns,
+				   .volumes = volumes,
+				   .n_volumes = lineage->n_volumes };
+	_cleanup_(moves_freep) struct moves *moves = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < lineage->n_volumes; i++)
+		volumes[i] = (struct plan_volume){ .name = lineage->volumes[i].volume,
+						   .machine = lineage->volumes[i].machine,
+						   .driver = lineage->volumes[i].driver,
+						   .fill = &lineage->volumes[i] };
+	moves_measure(branch->ctl, &plan, branch->source, CLAIM_SPARE, &moves, &failure);
+	return !failure_is_set(&failure) || failure.code != FAILURE_REFUSED;
+}
+
 /* If no machine has room, the measurement of the plan refuses the branch. */
 static int choose_sites(struct branch *branch)
 {
@@ -328,7 +348,7 @@ static int choose_sites(struct branch *branch)
 	int code = 0;
 
 	if (branch->lineage.machine || !branch->lineage.n_volumes ||
-	    branch->inventory.snapshot->n_members < 2)
+	    branch->inventory.snapshot->n_members < 2 || fits_at_home(branch))
 		return 0;
 	code = lookup_copies(branch->ctl, branch->source, NULL, INVENTORY_SIZES, &copies);
 	if (!code)

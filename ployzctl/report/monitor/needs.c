@@ -63,14 +63,18 @@ static int add_revision(struct ployzctl *ctl, struct needs *needs, const char *n
 	return 0;
 }
 
-/* Lists the copies of volumes if a namespace may be removed. Returns 0 or an exit code. */
+/* Lists the copies of volumes if a namespace has some, or may be removed. Returns 0 or an exit
+ * code. */
 static int read_copies(struct ployzctl *ctl, struct needs *needs, struct cluster_copies *ret)
 {
 	bool any = false;
 
 	answers_clear(&needs->listings);
-	for (struct map_item *i = NULL; (i = map_next(&needs->namespaces, i));)
-		any |= namespace_is_removed(((const struct history *)i->value)->head, ret);
+	for (struct map_item *i = NULL; (i = map_next(&needs->namespaces, i));) {
+		const struct head *head = ((const struct history *)i->value)->head;
+
+		any |= head->n_volumes || namespace_is_removed(head, ret);
+	}
 	if (any &&
 	    await_machines(ctl, SUBJECT_COPY_LIST, needs->machines,
 			   &(struct volume_list){ .ns = NULL }, REQUEST_USEC, &needs->listings) < 0)
@@ -79,6 +83,35 @@ static int read_copies(struct ployzctl *ctl, struct needs *needs, struct cluster
 		*array_add(ret->items, ret->count) =
 			(struct machine_copies){ needs->listings.items[i].machine,
 						 needs->listings.items[i].value };
+	return 0;
+}
+
+/* Adds the revisions of the snapshots and standbys on the machines that answer. */
+static int add_copied(struct ployzctl *ctl, struct needs *needs, const struct head *head,
+		      const struct cluster_copies *copies)
+{
+	_cleanup_(image_needs_freep) struct image_needs *own = codec_new(&image_needs_schema);
+	_cleanup_(need_walk_clear) struct need_walk walk = { .head = NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int64_t sequence = 0;
+
+	need_walk_begin(&walk, head, copies, own);
+	walk.left = 0;
+	walk.needs_all = false;
+	while ((sequence = need_walk_next(&walk))) {
+		_cleanup_(image_needs_freep) struct image_needs *found =
+			codec_new(&image_needs_schema);
+		_cleanup_(release_freep) struct release *release = NULL;
+		_cleanup_free_ char *name =
+			xasprintf("%s@%lld", head->ns, (long long)walk.rows[walk.at].revision);
+
+		if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)sequence, &release_schema,
+				&release, &failure) < 0)
+			return await_report(ctl, &failure);
+		need_walk_take(&walk, release, found);
+		for (char **image = found->current; image && *image; image++)
+			pairs_add(&needs->images, *image, name);
+	}
 	return 0;
 }
 
@@ -108,9 +141,13 @@ int needs_update(struct ployzctl *ctl, struct needs *needs)
 	pairs_free(&needs->images);
 	needs->images = (struct pairs){ 0 };
 	code = read_copies(ctl, needs, &copies);
-	for (struct map_item *i = NULL; !code && (i = map_next(&needs->namespaces, i));)
-		if (!namespace_is_removed(((const struct history *)i->value)->head, &copies))
-			code = add_namespace(ctl, needs, i->value);
+	for (struct map_item *i = NULL; !code && (i = map_next(&needs->namespaces, i));) {
+		const struct history *history = i->value;
+
+		if (!namespace_is_removed(history->head, &copies))
+			code = add_namespace(ctl, needs, history)
+				       ?: add_copied(ctl, needs, history->head, &copies);
+	}
 	free(copies.items);
 	return code;
 }

@@ -73,7 +73,7 @@ static const struct script_row rows[] = {
 	{ "a target without its reserve is refused", MIGRATION,
 	  "enter measure\n< m1 volume.list " LISTED("live", "") "\n"
 	  "< m2 volume.list {\"free_bytes\":1200000000}\n"
-	  "fails REFUSED of which 512 MiB must stay free\n= close" },
+	  "fails REFUSED and 512 MiB must stay free\n= close" },
 	{ "a full target is refused", MIGRATION,
 	  "enter measure\n< m1 volume.list " LISTED("live", "") "\n"
 	  "< m2 volume.list {\"free_bytes\":1100000000}\n"

@@ -132,7 +132,7 @@ static void copy(const struct words *options, _unused_ const char *const *input,
 }
 
 #define LACKS(free, kept)                                                                        \
-	free " of disk space is free, of which " kept " must stay free, but the copy needs 169 " \
+	free " of disk space is free, and " kept " must stay free, but the copy needs 169 " \
 	     "MiB"
 
 static const struct row copies[] = {
