@@ -1,4 +1,4 @@
-/* Tells a check which namespaces it must read, so that removed ones cost it nothing. The heads are
+/* Lists the namespaces that a check must read, so that removed ones cost it nothing. The heads are
  * followed from the first check on, so only on the machines on which checks run. */
 #include "leased/leased.h"
 #include "lib/bus/head-decode.h"

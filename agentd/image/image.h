@@ -65,8 +65,8 @@ void stored_drop_stale_marks(const struct agentd *agentd, const struct stored_im
  */
 typedef void (*stored_fn)(const struct failure *failure, struct stored_images *list,
 			  void *userdata);
-/* Lists the images, and deletes the one with the id `doomed` unless that is NULL. */
-struct stored_survey *stored_survey_new(struct agentd *agentd, const char *doomed, stored_fn fn,
+/* Lists the images, and deletes the one with the id `to_delete` unless that is NULL. */
+struct stored_survey *stored_survey_new(struct agentd *agentd, const char *to_delete, stored_fn fn,
 					void *userdata);
 void stored_survey_free(struct stored_survey *survey);
 /* Writes the files of a loaded image to the disk, as flush_start() does. After STORED_FLUSH_USEC,

@@ -16,7 +16,7 @@
 
 struct stored_survey {
 	struct agentd *agentd;
-	char *doomed; /* the id of the image to delete, or NULL */
+	char *to_delete; /* the id of the image to delete, or NULL */
 	stored_fn fn;
 	void *userdata;
 	struct engine_request *request;
@@ -186,7 +186,7 @@ void stored_survey_free(struct stored_survey *survey)
 		return;
 	engine_cancel(survey->request);
 	codec_clear(&stored_images_schema, &survey->list);
-	free(survey->doomed);
+	free(survey->to_delete);
 	free(survey);
 }
 
@@ -328,8 +328,8 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 	if (!is_list(survey, answer))
 		return;
 	mark_used(survey, answer->json, "ImageID");
-	if (survey->doomed)
-		survey->target = find(survey, survey->doomed);
+	if (survey->to_delete)
+		survey->target = find(survey, survey->to_delete);
 	if (survey->target)
 		delete_next(survey);
 	else
@@ -377,13 +377,13 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 		   on_containers, survey, &survey->request);
 }
 
-struct stored_survey *stored_survey_new(struct agentd *agentd, const char *doomed, stored_fn fn,
+struct stored_survey *stored_survey_new(struct agentd *agentd, const char *to_delete, stored_fn fn,
 					void *userdata)
 {
 	struct stored_survey *survey = xmalloc(sizeof(*survey));
 
 	*survey = (struct stored_survey){
-		.agentd = agentd, .doomed = xstrdup(doomed), .fn = fn, .userdata = userdata
+		.agentd = agentd, .to_delete = xstrdup(to_delete), .fn = fn, .userdata = userdata
 	};
 	engine_ask(agentd->engine, "GET", "/images/json?all=1", NULL, LIST_USEC, on_images, survey,
 		   &survey->request);

@@ -134,7 +134,7 @@ static bool settle(struct agentd *agentd, struct bus_call *call, const struct vo
 	return true;
 }
 
-/* The answer describes the newest held standby. A small volume is always copied anew, so a
+/* The answer describes the newest held standby. A small volume is always copied in full, so a
  * superseded standby from when it was larger is removed. */
 static void conclude(struct agentd *agentd, struct bus_call *call, const struct volume_order *order,
 		     const struct volume_copy *newest)

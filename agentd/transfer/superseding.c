@@ -1,5 +1,4 @@
-/* Superseding (pure decision): decides what becomes of a standby when its machine has a newer one.
- */
+/* Superseding (pure decision): decides the next state of a standby beside a newer one. */
 #include "agentd/transfer/transfer.h"
 
 #include "lib/model/rules/ancestry.h"

@@ -196,7 +196,7 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 /* Returns those of all namespaces, as a list of struct volume_copy. */
 json_t *snapshots_standbys(const struct agentd *agentd);
 
-/* --- superseding.c (pure decision): what becomes of a standby when its machine has a newer one */
+/* --- superseding.c (pure decision): the next state of a standby beside a newer one */
 #define HOLD_USEC (24 * 3600 * 1000000ULL)
 #define HELD_MAX 3 /* standbys of one volume */
 struct superseding {

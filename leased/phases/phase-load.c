@@ -143,7 +143,7 @@ static enum phase_result search_release(struct rollout *r, int64_t to)
 	if (r->read.n_entries)
 		codec_parse(&release_schema, r->read.entries[0].text, r->read.entries[0].size,
 			    CODEC_PARTIAL, (void **)&release, NULL);
-	if (!release_is_of(release, r->ns, r->oldest_known))
+	if (!release || !release_is_of(release, r->ns, r->oldest_known))
 		return not_found(r, to);
 	for (size_t i = 0; i < release->n_earlier; i++)
 		found = consider(r, &release->earlier[i], to, found);

@@ -121,7 +121,7 @@ static void set_pause(struct volume_pause **pause, const struct rollout *r, uint
 }
 
 /* A freeze also lasts until its limit if a machine hangs, so a single one that was estimated to be
- * much shorter says nothing about the volume. */
+ * much shorter proves nothing about the volume. */
 static bool is_volume_too_slow(const struct rollout *r)
 {
 	return !r->overran || r->estimate_usec > r->freeze_usec / 2;

@@ -67,7 +67,7 @@ static bool has_had_volumes(const struct head *head)
 	return operation_has(head->verb, TRAIT_ONLY_VOLUMES);
 }
 
-/* An empty head no longer says where the copies were. */
+/* An empty head no longer records where the copies were. */
 static bool may_have_copy(const struct head *head, const char *machine)
 {
 	const struct head_volume *volume = NULL;
@@ -107,7 +107,7 @@ static void add_copies(struct need_walk *walk, const struct machine_copies *mach
 				listed->copies[i].capture->revision;
 }
 
-/* --- the walk */
+/* --- revisions */
 
 /* Adds the revisions that are older than all known ones. */
 static void add_rows(struct need_walk *walk, const struct head_revision *oldest_first, size_t count)
@@ -197,14 +197,17 @@ void need_walk_take(struct need_walk *walk, const struct release *release,
 		    struct image_needs *needs)
 {
 	if (release_is_of(release, walk->head->ns, walk->rows[walk->at].revision)) {
-		/* A move repeats an earlier revision's release, and that revision may have no row.
-		 */
+		/* A move repeats the release of an earlier revision, which may have no row. */
 		const bool copied = is_copied(walk, release->revision, end_of_row(walk));
 
 		if (copied || walk->left == IMAGE_KEEP_REVISIONS)
 			add_images(&needs->current, release);
 		else if (is_needed(walk))
 			add_images(&needs->earlier, release);
+		/* A row without a release ends the range of the one before it. */
+		if (release->revision < walk->rows[walk->n_rows - 1].revision)
+			*array_add(walk->rows, walk->n_rows) =
+				(struct walked_revision){ .revision = release->revision };
 		add_rows(walk, release->earlier, release->n_earlier);
 	}
 	pass_row(walk);

@@ -50,14 +50,14 @@ static int skip_site(const struct timetable_row *row, const struct head *head,
 		     const struct standby_site *site, const struct head_volume *cause)
 {
 	_cleanup_(failure_clear) struct failure refusal = FAILURE_INIT;
-	_cleanup_free_ char *pace = pacing_text(row, head, cause);
+	_cleanup_free_ char *pacing = pacing_text(row, head, cause);
 
 	if (cause->standby_pause->refused && pacing_refusal(head, cause, &refusal))
 		return session_refuse(FAILURE_FAILED, refusal.hint,
 				      "cannot make a standby of volume %s/%s: %s", site->ns,
 				      site->volume, refusal.message);
 	terminal_line(stderr, "volume %s/%s is not due: it is refreshed %s", site->ns, site->volume,
-		      pace);
+		      pacing);
 	return 0;
 }
 

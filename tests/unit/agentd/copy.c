@@ -516,7 +516,8 @@ static void try_row(const struct row *row)
 	offers = loads = flushes.count = 0;
 	result.ended = false;
 	relay_start(row->faults, ARRAY_SIZE(row->faults));
-	copy = copy_new(&target.agentd, row->id ? row->id : image.id, "m1", CLAIM_ORDINARY,
+	copy = copy_new(&target.agentd,
+			&(struct image_offer){ .digest = (char *)(row->id ?: image.id) }, "m1",
 			on_progress, on_done, NULL);
 	run_until(&result.ended);
 	copy_sum(copy, &done, &total);
@@ -586,7 +587,8 @@ static void lose_base(void)
 	has_base = has_lost_base = true;
 	loads = 0;
 	result.ended = false;
-	copy = copy_new(&target.agentd, image.id, "m1", CLAIM_ORDINARY, on_progress, on_done, NULL);
+	copy = copy_new(&target.agentd, &(struct image_offer){ .digest = image.id }, "m1",
+			on_progress, on_done, NULL);
 	run_until(&result.ended);
 	ok(!result.error && loads == 2 && map_get(&loaded, image.base_digest),
 	   "all layers are copied if the engine has lost one: %s",

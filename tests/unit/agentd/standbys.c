@@ -7,7 +7,7 @@
 #define SOURCE ",'origin':'shop'"
 #define STANDBY ",'capture':{'kind':'standby','name':'standby','source':1}"
 
-/* What the jobs of the last refresh were told, and how it has ended. */
+/* The input of the jobs of the last refresh, and how it has ended. */
 static struct {
 	char swap[512], sent[80], received[80]; /* the last two are listings */
 	bool continues;

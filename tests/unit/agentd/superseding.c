@@ -1,4 +1,4 @@
-/* Tests what becomes of a standby when its machine has a newer one. */
+/* Tests the next state of a standby when its machine has a newer one. */
 #include "agentd/transfer/transfer.h"
 #include "tests/lib/words.h"
 

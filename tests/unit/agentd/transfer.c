@@ -207,7 +207,8 @@ static void copy_begin(bool podman)
 	engine.hold = "/images/";
 	world_begin();
 	progress_calls = 0;
-	copy = copy_new(agentd, id, "m2", CLAIM_ORDINARY, on_progress, on_done, NULL);
+	copy = copy_new(agentd, &(struct image_offer){ .digest = id }, "m2", on_progress, on_done,
+			NULL);
 }
 
 static void copy_end(void)
@@ -340,8 +341,9 @@ static void refused_sizes(void)
 		{ "the largest configuration", 1 << 20, 0, 1ull << 40, NULL },
 		{ "a missing layer", 0, -1, 1ull << 40, "8 GiB" },
 		{ "an oversized layer", 0, 8ll << 30, 1ull << 40, "8 GiB" },
-		{ "just enough disk space", 0, 0, RESERVE_BYTES + ARCHIVE_BYTES, NULL },
-		{ "one byte less", 0, 0, RESERVE_BYTES + ARCHIVE_BYTES - 1, "No space left" },
+		{ "just enough for the engine's two copies", 0, 0,
+		  RESERVE_BYTES + 2 * ARCHIVE_BYTES, NULL },
+		{ "one byte less", 0, 0, RESERVE_BYTES + 2 * ARCHIVE_BYTES - 1, "No space left" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

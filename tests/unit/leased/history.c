@@ -43,7 +43,19 @@ static void lose_release(struct cluster *cluster, int64_t sequence)
 	cluster->log[sequence - 1].text = xstrdup("{\"namespace\":\"blog\",\"revision\":1}");
 }
 
-/* A refresh follows each `every` deploys. Prints the revision whose manifest is then committed. */
+/* Commits a revision that repeats the release of the one before it. */
+static void migrate(struct cluster *cluster)
+{
+	const char *machine = cluster_head(cluster, "shop", NULL)->services[0].slots[0].machine;
+	_cleanup_free_ char *members =
+		xasprintf("'namespace':'shop','relocation':{'service':'db','to':'%s'}",
+			  streq(machine, "m1") ? "m3" : "m1");
+
+	deploy_free(run(cluster, "migrate", members));
+}
+
+/* A refresh follows each `every` revisions, and the revision `moved` is a migration. Prints the
+ * revision whose manifest is then committed. */
 static void roll_back(const struct words *options, _unused_ const char *const *input,
 		      struct strbuf *result)
 {
@@ -57,7 +69,10 @@ static void roll_back(const struct words *options, _unused_ const char *const *i
 	for (int revision = 1; revision <= REVISIONS; revision++) {
 		_cleanup_free_ char *members = xasprintf(DATABASE, revision);
 
-		deploy_free(run(&cluster, "deploy", members));
+		if (revision == word_number(options, "moved", 0))
+			migrate(&cluster);
+		else
+			deploy_free(run(&cluster, "deploy", members));
 		releases[revision] = cluster_head(&cluster, "shop", NULL)->release;
 		if (revision % word_number(options, "every", REVISIONS) == 0)
 			refresh(&cluster);
@@ -81,6 +96,12 @@ static const struct row rollbacks[] = {
 	{ "the releases lead to the first one", { "to=1" }, "1" },
 	{ "also with a refresh after each deploy", { "to=1 every=1" }, "1" },
 	{ "or if deploys have followed the last refresh", { "to=2 every=22" }, "2" },
+	{ "a migration has the manifest of the revision before it", { "to=15 moved=15" }, "14" },
+	{ "that revision is found if the migration is the head's oldest",
+	  { "to=14 moved=15" },
+	  "14" },
+	{ "or a release's oldest", { "to=4 moved=5" }, "4" },
+	{ "and so are the earlier ones", { "to=1 moved=15" }, "1" },
 	{ "the oldest manifest in the store is reached", { "to=9 lost=8" }, "9" },
 	{ "but no earlier one", { "to=8 lost=8" }, UNKNOWN },
 	{ "nor one that only lost releases name", { "to=1 lost=20" }, UNKNOWN },

@@ -194,15 +194,18 @@ static const struct row walks[] = {
 
 	{ "a snapshot needs its revision",
 	  { "dddddd copies=2" },
-	  "current=6 earlier=5,4,2 reads=4" },
+	  "current=6,2 earlier=5,4 reads=4" },
 	{ "so does each further one",
 	  { "dddddd copies=3,1" },
-	  "current=6 earlier=5,4,3,1 reads=5" },
+	  "current=6,3,1 earlier=5,4 reads=5" },
+	{ "also one of the last revisions",
+	  { "dddddd copies=5" },
+	  "current=6,5 earlier=4 reads=3" },
 	{ "but not that of another namespace", { "dddddd copies=2blog" }, LAST_THREE },
 	{ "nor a live copy", { "dddddd copies=live" }, LAST_THREE },
 	{ "an omitted revision has the images of the one before it",
 	  { "dd-dddd copies=3" },
-	  "current=7 earlier=6,5,2 reads=4" },
+	  "current=7,2 earlier=6,5 reads=4" },
 	{ "a volume's silent machine may have any snapshot",
 	  { "dddddd volume=m1 silent=m1" },
 	  ALL_SIX },
@@ -216,8 +219,18 @@ static const struct row walks[] = {
 	{ "the releases name what the head does not", { "dddddd depth=1" }, LAST_THREE },
 	{ "they lead to an old snapshot",
 	  { "dddddddd depth=2 copies=1" },
-	  "current=8 earlier=7,6,1 reads=6" },
-	{ "and no further", { "dddddddd depth=1 copies=4" }, "current=8 earlier=7,6,4 reads=5" },
+	  "current=8,1 earlier=7,6 reads=6" },
+	{ "and no further", { "dddddddd depth=1 copies=4" }, "current=8,4 earlier=7,6 reads=5" },
+	{ "the oldest known revision is a migration with the snapshot's release",
+	  { "ddmddddd depth=3 copies=2" },
+	  "current=8,2 earlier=7,6 reads=4" },
+	{ "or a `volume rm`", { "ddvddddd depth=3 copies=2" }, "current=8,2 earlier=7,6 reads=4" },
+	{ "the snapshot is of an unknown migration between them",
+	  { "dmmddddd depth=3 copies=2" },
+	  "current=8,1 earlier=7,6 reads=4" },
+	{ "the repeated release is not needed for an older snapshot",
+	  { "ddmddddd depth=3 copies=1" },
+	  "current=8,1 earlier=7,6 reads=5" },
 	{ "or to every revision", { "dddddd depth=2 open=rollback" }, ALL_SIX },
 	{ "a lost one ends the chain",
 	  { "dddddddd depth=1 copies=1 lost=4" },
@@ -246,6 +259,31 @@ static const struct row names[] = {
 	  "app:1 localhost/app:1" },
 };
 
+/* The words are the names that Ployz has used, and the second input has the image's tags. */
+static void match_all(const struct words *options, const char *const *input, struct strbuf *result)
+{
+	_cleanup_(strv_freep) char **tags = strv_split(input[1], " ");
+	_cleanup_(strv_freep) char **used = xcalloc(1, sizeof(*used));
+	const struct stored_image image = { .tags = tags };
+
+	for (const char *name = options->text; *name; name += strlen(name) + 1)
+		strv_push(&used, xstrdup(name));
+	put(result, image_has_only_names(&image, used) ? "only" : "other");
+}
+
+static const struct row only_names[] = {
+	{ "the tag is the name", { "web:1", "web:1" }, "only" },
+	{ "in another spelling", { "web", "docker.io/library/web:latest" }, "only" },
+	{ "or with Podman's prefix", { "app:1", "localhost/app:1" }, "only" },
+	{ "each tag has a name", { "web:3 web:2 web:1", "web:1 web:2" }, "only" },
+	{ "an image without a tag", { "web:1", "" }, "only" },
+	{ "a digest is not a tag", { "web:1", "web@sha256:1 web:1" }, "only" },
+	{ "a user has added a version", { "web:1", "web:1 web:keep" }, "other" },
+	{ "or a repository", { "web:1", "mine:1 web:1" }, "other" },
+	{ "or a registry", { "web:1", "web:1 other.net/web:1" }, "other" },
+	{ "a tag, and no name", { "", "web:1" }, "other" },
+};
+
 static void test_wait(void)
 {
 	unsetenv("PLOYZ_IMAGE_WAIT");
@@ -266,6 +304,7 @@ int main(void)
 	ROWS_CHECK(removals, judge);
 	ROWS_CHECK(walks, walk_all);
 	ROWS_CHECK(names, match);
+	ROWS_CHECK(only_names, match_all);
 	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();
 }

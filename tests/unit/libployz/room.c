@@ -131,7 +131,7 @@ static void copy(const struct words *options, _unused_ const char *const *input,
 	}
 }
 
-#define LACKS(free, kept)                                                                        \
+#define LACKS(free, kept)                                                                   \
 	free " of disk space is free, and " kept " must stay free, but the copy needs 169 " \
 	     "MiB"
 

@@ -12,7 +12,7 @@
 static char *const ids[MACHINES] = { "m1", "m2", "m3" };
 
 /* The inputs describe m1, m2 and m3, whose disks have 1,000 MiB. Volume a is on m1, and b is there
- * too unless `b` says otherwise. One copy needs 269 MiB with the free tenth, and two need 374. */
+ * too unless `b` names another. One copy needs 269 MiB with the free tenth, and two need 374. */
 static void choose(const struct words *options, const char *const *input, struct strbuf *result)
 {
 	const char *b_from = word(options, "b") ?: "m1";
