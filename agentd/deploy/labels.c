@@ -68,6 +68,8 @@ void labels_add_container(struct takeover *found, const struct pairs *devices, c
 		.image = xstrdup(text_at(config, "Image") ?: ""),
 		.digest = xasprintf("%s%s", image_is_id(digest) ? "" : "sha256:", digest),
 		.hostname = xstrdup(text_at(config, "Hostname")),
+		.config_files = xstrdup(
+			text_at(json_object_get(config, "Labels"), LABEL "project.config_files")),
 		.running = seen.running || seen.restarting,
 		.starts_at_boot = streq(text_at(policy, "Name"), "always"),
 	};
@@ -77,9 +79,12 @@ void labels_add_container(struct takeover *found, const struct pairs *devices, c
 	json_array_foreach (json_object_get(json, "Mounts"), i, mount) {
 		const char *source =
 			text_at(mount, streq(text_at(mount, "Type"), "volume") ? "Name" : "Source");
+		const char *target = text_at(mount, "Destination");
 
-		if (source && *source && text_at(mount, "Destination"))
-			pairs_add(&original->mounts, text_at(mount, "Destination"),
-				  pairs_get(devices, source) ?: source);
+		if (!source || !*source || !target)
+			continue;
+		pairs_add(&original->mounts, target, pairs_get(devices, source) ?: source);
+		if (json_is_false(json_object_get(mount, "RW")))
+			strv_push(&original->read_only, xstrdup(target));
 	}
 }

@@ -13,6 +13,8 @@ struct original {
 	bool running;
 	bool starts_at_boot; /* even after a stop, by the restart policy `always` */
 	struct pairs mounts; /* target → engine volume, or absolute path */
+	char **read_only;    /* the targets of such mounts */
+	char *config_files;  /* the paths of its Compose files, separated by commas; or NULL */
 	struct host_port *ports;
 	size_t n_ports;
 	int64_t stage; /* it stops before the lower stages, and starts after them */
