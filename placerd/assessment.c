@@ -225,6 +225,9 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 
 void assessment_start(struct bus_call *call, void *request, void *userdata)
 {
+	const struct risk_request *asked = request;
+	const struct snapshot_scope scope = { .only = asked->protection ? asked->namespaces
+									: NULL };
 	struct placerd *placerd = userdata;
 	struct assessment *a = NULL;
 	size_t count = 0;
@@ -250,5 +253,5 @@ void assessment_start(struct bus_call *call, void *request, void *userdata)
 		.until_usec = boot_now_usec() + RISK_USEC,
 	};
 	LIST_INSERT_HEAD(&placerd->assessments, a, entry);
-	a->inquiry.snapshot = snapshot_read(placerd, NULL, 0, on_snapshot, a);
+	a->inquiry.snapshot = snapshot_read(placerd, &scope, on_snapshot, a);
 }

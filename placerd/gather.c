@@ -218,12 +218,13 @@ size_t gather_count(const struct placerd *placerd)
 void gather_start(struct placerd *placerd, struct bus_call *call,
 		  const struct plan_request *request)
 {
+	const struct snapshot_scope scope = { .ns = request->manifest->ns,
+					      .head = (uint64_t)request->head };
 	struct gathering *g = xcalloc(1, sizeof(*g));
 
 	g->placerd = placerd;
 	g->call = call;
 	g->request = request;
 	LIST_INSERT_HEAD(&placerd->gatherings, g, entry);
-	g->snapshot = snapshot_read(placerd, request->manifest->ns, (uint64_t)request->head,
-				    on_snapshot, g);
+	g->snapshot = snapshot_read(placerd, &scope, on_snapshot, g);
 }

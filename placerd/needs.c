@@ -129,5 +129,6 @@ void needs_start(struct bus_call *call, _unused_ void *request, void *userdata)
 			     .deadline = bus_call_deadline(call) },
 	};
 	LIST_INSERT_HEAD(&placerd->searches, search, entry);
-	search->inquiry.snapshot = snapshot_read(placerd, NULL, 0, on_snapshot, search);
+	search->inquiry.snapshot =
+		snapshot_read(placerd, &(struct snapshot_scope){ .ns = NULL }, on_snapshot, search);
 }

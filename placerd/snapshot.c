@@ -334,7 +334,32 @@ static void on_deadline(void *userdata)
 	finish(s, &failure);
 }
 
-struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
+/* The caller owns the list. Claims matter only to a plan that adds a route. */
+static char **filters_of(const struct snapshot_scope *scope)
+{
+	static const enum subject_id kinds[] = { SUBJECT_MEMBER, SUBJECT_REGION,
+						 SUBJECT_OFFSITE_SAVED };
+	char **filters = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		strv_push(&filters, subject_filter(kinds[i]));
+	for (char *const *ns = scope->only; ns && *ns; ns++)
+		if (name_valid(*ns))
+			strv_push_unique(&filters, subject_make(SUBJECT_NAMESPACE, *ns, NULL));
+	if (!scope->only) {
+		strv_push(&filters, subject_filter(SUBJECT_NAMESPACE));
+		strv_push(&filters, subject_filter(SUBJECT_ROUTE));
+	}
+	if (scope->ns) {
+		strv_push(&filters, subject_make(SUBJECT_POLICY, scope->ns, NULL));
+		strv_push(&filters, subject_make(SUBJECT_PAUSE, scope->ns, NULL));
+	} else {
+		strv_push(&filters, subject_filter(SUBJECT_POLICY));
+	}
+	return filters;
+}
+
+struct snapshot *snapshot_read(struct placerd *placerd, const struct snapshot_scope *scope,
 			       snapshot_fn fn, void *userdata)
 {
 	static const struct stream_follow_ops ops = {
@@ -343,20 +368,11 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 		.restart = on_restart,
 		.lost = on_lost,
 	};
-	_cleanup_free_ char *namespaces = subject_filter(SUBJECT_NAMESPACE);
-	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
-	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
-	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
-	_cleanup_free_ char *policy =
-		ns ? subject_make(SUBJECT_POLICY, ns, NULL) : subject_filter(SUBJECT_POLICY);
-	_cleanup_free_ char *pause = ns ? subject_make(SUBJECT_PAUSE, ns, NULL) : NULL;
-	_cleanup_free_ char *backups = subject_filter(SUBJECT_OFFSITE_SAVED);
-	const char *const filters[] = { namespaces, members, regions, claims,
-					backups,    policy,  pause,   NULL };
+	_cleanup_(strv_freep) char **filters = filters_of(scope);
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_INTENT,
-		.filters = filters,
+		.filters = (const char *const *)filters,
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
 		.eager = true,
 	};
@@ -364,8 +380,8 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 	struct snapshot_reading *reading = xcalloc(1, sizeof(*reading));
 
 	s->reading = reading;
-	reading->ns = xstrdup(ns);
-	reading->head = head;
+	reading->ns = xstrdup(scope->ns);
+	reading->head = scope->head;
 	reading->fn = fn;
 	reading->userdata = userdata;
 	reading->completion = deferred_new(placerd->daemon->loop, complete, s);

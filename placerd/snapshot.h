@@ -53,9 +53,13 @@ struct snapshot {
 /* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
  * leader's entries and the namespace's last entry is at sequence `head` or later. */
 typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
-/* Takes over the entries of `placerd->last`, and decodes only those that have changed. If `ns` is
- * NULL, all namespaces are planned. */
-struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
+struct snapshot_scope {
+	const char *ns;	   /* the planned namespace; NULL: all are planned */
+	uint64_t head;	   /* the least sequence of its last entry */
+	char *const *only; /* if set, the snapshot has no other namespaces, and no claims */
+};
+/* Takes over the entries of `placerd->last`, and decodes only those that have changed. */
+struct snapshot *snapshot_read(struct placerd *placerd, const struct snapshot_scope *scope,
 			       snapshot_fn fn, void *userdata);
 void snapshot_free(struct snapshot *snapshot);
 /* Frees a complete snapshot, but keeps its entries in `placerd->last`. */

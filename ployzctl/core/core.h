@@ -399,8 +399,9 @@ bool snapshot_none_lacks(const struct snapshot *snapshot, enum feature feature);
  * Returns like await_answer(). */
 int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct timetable *ret,
 		   struct failure *failure);
-/* Like schedules_read(), for a timetable that has the schedules already. */
-int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot,
+/* Like schedules_read(), for a timetable that has the schedules already. `by_name` leaves out the
+ * runs of removed jobs, at the cost of a request for each remaining one. */
+int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot, bool by_name,
 			struct timetable *ret, struct failure *failure);
 /* The same without jobs and runs. */
 int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure);

@@ -28,19 +28,26 @@ int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct
 	const char *const intent[] = { schedules, snapshot ? NULL : INTENT_NAMESPACES, NULL };
 	const int r = scan(ctl, STREAM_INTENT, intent, ret, failure);
 
-	return r < 0 ? r : schedules_read_runs(ctl, snapshot, ret, failure);
+	return r < 0 ? r : schedules_read_runs(ctl, snapshot, false, ret, failure);
 }
 
-int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot,
+int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot, bool by_name,
 			struct timetable *ret, struct failure *failure)
 {
-	_cleanup_free_ char *states = subject_filter(SUBJECT_SCHEDULE_STATE);
+	_cleanup_(strv_freep) char **filters = NULL;
 
 	for (size_t i = 0; snapshot && i < snapshot->n_heads; i++)
 		timetable_take_head(ret, snapshot->heads[i].head->ns, snapshot->heads[i].head);
 	if (!ret->rows.count)
 		return 0;
-	return scan(ctl, STREAM_STATUS, (const char *const[]){ states, NULL }, ret, failure);
+	for (struct map_item *i = NULL; by_name && (i = map_next(&ret->rows, i));) {
+		_cleanup_free_ char *key = schedule_key(i->key);
+
+		strv_push(&filters, subject_make(SUBJECT_SCHEDULE_STATE, key, NULL));
+	}
+	if (!by_name)
+		strv_push(&filters, subject_filter(SUBJECT_SCHEDULE_STATE));
+	return scan(ctl, STREAM_STATUS, (const char *const *)filters, ret, failure);
 }
 
 int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure)

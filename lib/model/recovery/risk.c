@@ -25,6 +25,8 @@ static const struct codec_field risk_request_fields[] = {
 	      .note = "a service whose volume is filled may leave its host paths behind"),
 	FIELD(struct risk_request, finished, CODEC_STRV,
 	      .note = "the instances on silent machines that have finished"),
+	FIELD(struct risk_request, namespaces, CODEC_STRV,
+	      .note = "with protection, only these are read; none: all"),
 	FIELD_END,
 };
 const struct codec_schema risk_request_schema = SCHEMA(risk_request);

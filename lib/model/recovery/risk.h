@@ -19,6 +19,7 @@ struct risk_request {
 	struct pairs skipped;	       /* NAMESPACE/SERVICE → why the failover leaves it out */
 	bool leave_paths;	       /* this field and the next: see struct failover_terms */
 	char **finished;
+	char **namespaces; /* with `protection`: those that are not removed; NULL: all */
 };
 DEFINE_MODEL(risk_request);
 

@@ -104,6 +104,7 @@ void status_gather_protection(struct status *status)
 	_cleanup_(strv_freep) char **absent = absent_machines(status);
 	const struct risk_request request = { .protection = true,
 					      .absent = absent,
+					      .namespaces = status->present,
 					      .offsite = status->offsite };
 
 	status->protection_unknown = status->skips_protection || !can_ask(status);

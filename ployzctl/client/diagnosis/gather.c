@@ -359,8 +359,8 @@ static void read_schedules(struct status *status, bool tapped)
 	int r = 0;
 
 	if (tapped)
-		r = schedules_read_runs(status->ctl, status->snapshot, &status->timetable,
-					&failure);
+		r = schedules_read_runs(status->ctl, status->snapshot, status->present != NULL,
+					&status->timetable, &failure);
 	else
 		r = schedules_read(status->ctl, status->snapshot, &status->timetable, &failure);
 	if (r == 0)
