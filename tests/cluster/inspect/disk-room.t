@@ -57,7 +57,9 @@ ok 'and another' deploy_web 2
 is "$(reported | jq -c '[.advisory, .device]' | sort -u)" "[true,\"$(mountpoint -d "$disk")\"]" \
 	'all its problems are advisory, and name one device'
 ok 'the volume gets data' on m1 exec shop/web -- busybox dd if=/dev/urandom of=/data/file bs=1M count=12
-ok 'and a snapshot' on m1 volume snapshot shop
+like "$(on m1 volume snapshot shop 2>&1)" '512 MiB must stay free' 'a snapshot may not take the reserve'
+rm "$disk/filler"
+ok 'and works with more room' on m1 volume snapshot shop
 
 fill 1
 ok 'agentd reports what takes the room' within 120 engine_says \

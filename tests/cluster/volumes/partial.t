@@ -35,7 +35,7 @@ case_result 'a partial standby is listed, is no problem, and is neither offered 
 
 rm "$(data_dir "$(live shop)")/a-removed"
 echo damage | tee "$(data_dir "$partial")/empty" | dd of="$(data_dir "$partial")/ballast" conv=notrunc status=none
-disk_leave "$(volumes_dir m3)" 92
+disk_leave_spare "$(volumes_dir m3)" 92
 continues shop volume standby shop
 said 'continues from a partial copy'
 disk_free m3

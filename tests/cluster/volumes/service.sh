@@ -138,6 +138,11 @@ disk_leave() {
 	sync -f "$1"
 }
 
+# disk_leave_spare DIRECTORY MEGABYTES: leaves that much for a standby or a branch, beyond the tenth that these keep free.
+disk_leave_spare() {
+	disk_leave "$1" $(($2 + $(df -m --output=size "$1" | tail -n 1) / 10))
+}
+
 # Unmounts the disk in every mount namespace that has inherited it. While one has it, a new mount would get the file
 # system that was shut down.
 disk_release() { # disk_release DIRECTORY

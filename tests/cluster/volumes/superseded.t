@@ -4,8 +4,10 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
+. tests/cluster/volumes/pool.sh
 
 need_wireguard
+need_file_systems xfs
 apart "$0"
 . tests/cluster/volumes/service.sh
 . tests/cluster/volumes/verbs.sh
@@ -27,14 +29,15 @@ prunes_on_schedule() {
 	succeeds schedule run prune
 }
 
-is_held() {
+is_held() { # is_held NAMESPACE
 	has_tree "$full" "$work/full"
-	listed shop standby | grep -qxF "$full" || wrong "$full is no standby: $(ctl volume ls shop 2>&1)"
+	listed "$1" standby | grep -qxF "$full" || wrong "$full is no standby: $(ctl volume ls "$1" 2>&1)"
 }
 
 # No disk counts as nearly full above this, so only a copy can claim the room.
 export PLOYZ_DISK_AMPLE=32M
 disks_make m2
+pool_make xfs "$lab/m1/engine" 1G
 machines_start 2
 gateway=$(address m1):80
 large_on shop m1 60
@@ -80,11 +83,11 @@ refreshes shop m2
 cp "$spaces/shop/refresh.out" "$work/out"
 said 'has lost more than half of its data.*ployzctl volume restore shop/data standby --generation'
 changes_and_refreshes shop m2 3
-is_held
+is_held shop
 rm "$(live_dir shop)/ballast"
 changes_and_refreshes shop m2 2
 prunes_on_schedule
-is_held
+is_held shop
 case_result 'an emptied volume keeps its previous standby through refreshes and a scheduled prune' "$work/out"
 
 within 30 is_healthy || wrong 'that is a problem'
@@ -96,4 +99,18 @@ has_lines shop.test one
 changes_and_refreshes shop m2 3
 within 30 is_healthy || wrong 'a problem is left'
 case_result 'the command that doctor prints restores it, and the refreshes continue' "$work/out"
+
+# An empty directory takes no block on the XFS of m1.
+large_on wiped m2 60
+refreshes wiped m1
+full=$standby
+cp "$spaces/wiped/tree" "$work/full"
+find "$(live_dir wiped)" -mindepth 1 -delete
+refreshes wiped m1
+cp "$spaces/wiped/refresh.out" "$work/out"
+said 'has lost more than half of its data'
+refreshes wiped m1
+refreshes wiped m1
+is_held wiped
+case_result 'a volume without any file keeps its previous standby on XFS' "$work/out"
 done_testing
