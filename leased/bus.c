@@ -144,8 +144,9 @@ static bool leases_are_known(struct bus_call *call, const struct leased *leased)
 	return false;
 }
 
-static void on_lease_list(struct bus_call *call, _unused_ void *request, void *userdata)
+static void on_lease_list(struct bus_call *call, void *request, void *userdata)
 {
+	char *const *namespaces = ((const struct lease_list_request *)request)->namespaces;
 	struct leased *leased = userdata;
 	struct lease_list list = { 0 };
 
@@ -154,7 +155,8 @@ static void on_lease_list(struct bus_call *call, _unused_ void *request, void *u
 	for (struct map_item *i = NULL; (i = map_next(lease_watch_all(leased->watch), i));) {
 		const struct lease_seen *seen = i->value;
 
-		view(leased, seen->lease, seen->revision, array_add(list.leases, list.n_leases));
+		if (!namespaces || seen->lease->state == LEASE_HELD || strv_contains(namespaces, seen->lease->ns))
+			view(leased, seen->lease, seen->revision, array_add(list.leases, list.n_leases));
 	}
 	for (struct map_item *i = NULL; (i = map_next(lease_watch_undecodable(leased->watch), i));)
 		view_undecodable(i->value, array_add(list.leases, list.n_leases));

@@ -166,7 +166,7 @@ static void begin(struct check *check)
 	check->batch = batch_new(meshd, on_asked, check);
 	batch_others(check->batch, ask_machine);
 	batch_run(check->batch);
-	check->audit = audit_start(meshd, check->whole,
+	check->audit = audit_start(meshd, check->whole, NULL,
 				   check->whole ? WHOLE_USEC : AUDIT_SHORT_USEC, on_audited, check);
 }
 

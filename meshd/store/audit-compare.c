@@ -127,3 +127,21 @@ enum suspect_state suspect_judge(const struct suspect *suspect, const struct pol
 		       ? SUSPECT_MISSING
 		       : SUSPECT_CLEARED;
 }
+
+char **audit_filters(enum streams_id stream, char *const *namespaces)
+{
+	char **filters = NULL;
+
+	for (enum subject_id id = 0; namespaces && id < SUBJECT_COUNT; id++) {
+		if (!streq(subject_stream(subjects[id].kind), streams_rows[stream].name))
+			continue;
+		if (!strstr(subjects[id].pattern, "<ns>") && id != SUBJECT_ROUTE)
+			strv_push(&filters, subject_filter(id));
+		if (id != SUBJECT_NAMESPACE && id != SUBJECT_SECRET)
+			continue;
+		for (char *const *ns = namespaces; *ns; ns++)
+			if (name_valid(*ns))
+				strv_push_unique(&filters, subject_make(id, *ns, "*"));
+	}
+	return filters;
+}

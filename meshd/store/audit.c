@@ -28,6 +28,7 @@ struct part {
 struct audit {
 	struct meshd *meshd;
 	bool whole, complete;
+	char **namespaces; /* NULL: all */
 	struct part parts[STREAMS_COUNT];
 	size_t left;
 	struct timer *end;
@@ -47,6 +48,7 @@ void audit_free(struct audit *audit)
 		lost_entries_clear(&audit->parts[i].reading.store);
 	}
 	timer_free(audit->end);
+	strv_free(audit->namespaces);
 	free(audit);
 }
 
@@ -121,9 +123,11 @@ static void read_next(struct part *part)
 						      .live = on_live,
 						      .lost = on_lost };
 	const struct meshd *meshd = part->audit->meshd;
+	_cleanup_(strv_freep) char **filters = audit_filters(part->reading.stream, part->audit->namespaces);
 	const struct stream_follow_options options = {
 		.domain = part->reads_store ? STORE_DOMAIN : meshd->machine,
 		.stream = streams_rows[part->reading.stream].name,
+		.filters = (const char *const *)filters,
 		.from = part->audit->whole ? STREAM_FROM_ALL : STREAM_FROM_LAST_PER_SUBJECT,
 		.once = true,
 		.headers_only = true,
@@ -133,7 +137,7 @@ static void read_next(struct part *part)
 	part->follow = stream_follow_new(meshd->bus, &options, &ops, part);
 }
 
-struct audit *audit_start(struct meshd *meshd, bool whole, uint64_t limit_usec, audit_fn fn,
+struct audit *audit_start(struct meshd *meshd, bool whole, char *const *namespaces, uint64_t limit_usec, audit_fn fn,
 			  void *userdata)
 {
 	struct audit *audit = xmalloc(sizeof(*audit));
@@ -142,6 +146,7 @@ struct audit *audit_start(struct meshd *meshd, bool whole, uint64_t limit_usec, 
 	*audit = (struct audit){ .meshd = meshd,
 				 .whole = whole,
 				 .complete = true,
+				 .namespaces = namespaces ? strv_copy(namespaces) : NULL,
 				 .end = timer_new(meshd->loop, on_end, audit),
 				 .fn = fn,
 				 .userdata = userdata };
@@ -204,7 +209,7 @@ static void begin(struct meshd *meshd)
 {
 	meshd->audits.count++;
 	meshd->audits.due = boot_now_usec() + PERIOD_USEC;
-	meshd->audits.running = audit_start(meshd, true, LIMIT_USEC, on_audited, meshd);
+	meshd->audits.running = audit_start(meshd, true, NULL, LIMIT_USEC, on_audited, meshd);
 }
 
 /* Takes the states that the poll has found. Damage may hide behind a suspect that was cleared,

@@ -293,8 +293,9 @@ static void on_audited(_unused_ bool complete, void *userdata)
 	usage->polling = poll_start(usage->meshd, on_polled, usage);
 }
 
-void usage_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+void usage_serve(struct bus_call *call, void *request, void *userdata)
 {
+	const struct store_usage_request *wanted = request;
 	struct meshd *meshd = userdata;
 	struct usage *usage = meshd->usage;
 
@@ -302,7 +303,7 @@ void usage_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 		usage = meshd->usage = xcalloc(1, sizeof(*usage));
 		usage->meshd = meshd;
 		usage->answer = codec_new(&store_usage_schema);
-		usage->audit = audit_start(meshd, false, AUDIT_SHORT_USEC, on_audited, usage);
+		usage->audit = audit_start(meshd, false, wanted->namespaces, AUDIT_SHORT_USEC, on_audited, usage);
 	}
 	*array_add(usage->calls, usage->n_calls) = call;
 	if (usage->accounting)

@@ -55,6 +55,12 @@ const struct codec_schema lease_view_schema = {
 	.fields = lease_view_fields,
 };
 
+static const struct codec_field lease_list_request_fields[] = {
+	FIELD(struct lease_list_request, namespaces, CODEC_STRV, .note = "if set, the free leases of other namespaces are left out"),
+	FIELD_END,
+};
+const struct codec_schema lease_list_request_schema = SCHEMA(lease_list_request);
+
 static const struct codec_field lease_list_fields[] = {
 	FIELD_LIST(struct lease_list, leases, n_leases, CODEC_LIST, &lease_view_schema),
 	FIELD_END,

@@ -40,6 +40,10 @@ struct lease_view {
 	char *error;	    /* decoding error, or NULL; if set, only `lease.ns` is valid */
 };
 DEFINE_MODEL(lease_view);
+struct lease_list_request {
+	char **namespaces; /* the free leases of others are left out; NULL: none are */
+};
+DEFINE_MODEL(lease_list_request);
 struct lease_list {
 	struct lease_view *leases;
 	size_t n_leases;

@@ -74,7 +74,7 @@ listed() { # listed [OPTION]: prints the rows on a terminal.
 	tests/lib/on-screen ployzctl --dir "$lab/m1" deploy ls shop "$@"
 }
 diag "$(listed; listed -v)"
-is "$(listed | grep -c ' shop ')" 4 'deploy ls on a terminal omits the refreshes of a standby'
-like "$(listed)" '^-v also lists 2 refreshes of standbys' 'and says so'
+is "$(listed | grep -c ' shop ')" 3 'deploy ls on a terminal omits the refreshes of a standby'
+like "$(listed)" '^-v also lists 3 refreshes of standbys' 'and says so'
 is "$(listed -v | grep -c ' shop ') $(on m1 deploy ls shop | grep -c ' shop ')" '6 6' '-v and a pipe get them'
 done_testing

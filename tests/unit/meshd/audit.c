@@ -196,6 +196,23 @@ static void test_elections(void)
 	ok(!requests_audit(NULL, NULL), "nor one that does not state its election");
 }
 
+static void filters(void)
+{
+	char *namespaces[] = { (char *)"shop", (char *)"*", (char *)"shop", NULL };
+	_cleanup_(strv_freep) char **intent = audit_filters(STREAMS_INTENT, namespaces);
+	_cleanup_(strv_freep) char **secrets = audit_filters(STREAMS_SECRETS, namespaces);
+	_cleanup_free_ char *text = strv_join(secrets, " ");
+
+	ok(!audit_filters(STREAMS_INTENT, NULL), "without namespaces, all entries are read");
+	ok(strv_contains(intent, "ployz.v1.intent.member.*"), "the cluster's entries are always read");
+	ok(strv_contains(intent, "ployz.v1.intent.namespace.shop"), "and the named heads");
+	ok(!strv_contains(intent, "ployz.v1.intent.namespace.*") &&
+		   !strv_contains(intent, "ployz.v1.intent.route.*"),
+	   "but nothing that removed namespaces leave");
+	is(text, "ployz.v1.secret.sealed.shop.* ployz.v1.secret.sealed._tls.* ployz.v1.secret.sealed._cert.*",
+	   "the filters of the secrets do not overlap");
+}
+
 int main(void)
 {
 	test_elections();
@@ -203,5 +220,6 @@ int main(void)
 	test_holes();
 	test_answers();
 	test_verdicts();
+	filters();
 	return tap_done();
 }
