@@ -34,10 +34,14 @@ static const struct config_row rows[] = {
 	{ "gateway-address", CONFIG_STRING, offsetof(struct agentd_config, gateway_address), "*",
 	  "ADDRESS", "address of the tcp routes that containers may connect to", 0, 0 },
 	{ "mtu", CONFIG_INT, offsetof(struct agentd_config, mtu), NULL, "BYTES",
-	  "limit that meshd applies; if set, a network in use may keep a larger MTU", 1280,
+	  "has no effect: the network follows the MTU of the mesh device", 1280,
 	  MESH_MTU_DEFAULT },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
 	  "PORT[/udp]", "additional port on this machine that containers may connect to", 0, 0 },
+	{ "restricted-port", CONFIG_STRV, offsetof(struct agentd_config, restricted_port), NULL,
+	  "PORT[/udp]", "port that the firewall closes to strangers on purpose", 0, 0 },
+	{ "wireguard-port", CONFIG_INT, offsetof(struct agentd_config, wireguard_port), "51820",
+	  "PORT", "UDP port of the mesh, for the test of the firewall", 1, UINT16_MAX },
 	{ "temporary-filter", CONFIG_BOOL, offsetof(struct agentd_config, temporary_filter), NULL,
 	  NULL, "remove the packet filter when agentd exits", 0, 0 },
 	{ "restore-filter", CONFIG_BOOL, offsetof(struct agentd_config, restore_filter), NULL, NULL,
@@ -456,6 +460,7 @@ void agentd_free(struct agentd *agentd)
 	network_free(&agentd->network);
 	policies_clear(&agentd->policies);
 	bridge_watch_clear(&agentd->bridge_watch);
+	address_watch_clear(&agentd->address_watch);
 	image_watch_clear(&agentd->image_watch);
 	runtime_watch_clear(&agentd->runtime_watch);
 	engine_cancel(agentd->adopting);

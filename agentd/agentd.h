@@ -51,8 +51,11 @@ struct agentd_config {
 	char **gateway_http;   /* the gateway's HTTP listen addresses */
 	char **gateway_https;  /* see gateway_https_addresses() */
 	char *gateway_address; /* the listen address of tcp routes */
-	int64_t mtu;	       /* the operator's limit for the mesh; 0: none */
+	int64_t mtu;	       /* accepted, but not used */
 	char **machine_port;   /* additional host ports that containers may connect to */
+	/* ports that the firewall closes to strangers on purpose */
+	char **restricted_port;
+	int64_t wireguard_port;
 	bool temporary_filter; /* remove the packet filter when agentd exits */
 	bool restore_filter;   /* only load the saved packet filter, then exit */
 	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
@@ -143,6 +146,7 @@ struct agentd {
 	struct commands *commands;
 	struct queries *queries;
 	struct trial *trial; /* NULL: the firewall is not being tested */
+	unsigned trials;     /* how many have begun */
 	struct images *images;
 	/* images.c sets it for stored.c, which is below it. */
 	bool (*uses_image)(const struct images *images, const struct stored_image *image);
@@ -158,6 +162,7 @@ struct agentd {
 	struct runs *runs;
 	struct attachments attachments;
 	struct bridge_watch bridge_watch;
+	struct address_watch address_watch;
 	struct image_watch image_watch;
 	struct runtime_watch runtime_watch;
 	struct disk_watch *disk_watch;

@@ -1,5 +1,6 @@
 /* Follow: reads the store, and passes its entries to the network, policy, filter and probe code. */
 #include "agentd/agentd.h"
+#include "agentd/deploy/takeover.h"
 #include "agentd/output/kept.h"
 #include "lib/bus/head-decode.h"
 
@@ -97,6 +98,8 @@ static void take_head(struct agentd *agentd, const char *subject, const char *ns
 	_cleanup_(head_freep) struct head *head = NULL;
 
 	map_remove(&agentd->removed, ns);
+	if (!data)
+		strays_take_head(agentd, ns, NULL);
 	/* In a large cluster, most heads have no slot on this machine. */
 	if (!data || (!memmem(data, size, machine, strlen(machine)) &&
 		      !kept_knows(agentd->kept, ns) && !locks_get(&agentd->locks, ns)))
@@ -110,6 +113,7 @@ static void take_head(struct agentd *agentd, const char *subject, const char *ns
 	if (head->revision && head_is_empty(head) && !head->open)
 		map_put(&agentd->removed, ns, agentd);
 	kept_take_head(agentd->kept, head, machine);
+	strays_take_head(agentd, ns, head);
 	for (size_t i = 0; i < head->n_services; i++)
 		if (head->services[i].digest)
 			old_images_note_committed(

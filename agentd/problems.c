@@ -1,6 +1,7 @@
 /* Problems: the health checks for the engine, the network, the packet filter, facts, containers and
  * images. */
 #include "agentd/agentd.h"
+#include "agentd/deploy/takeover.h"
 #include "agentd/watch/disks.h"
 
 #include <unistd.h>
@@ -98,6 +99,7 @@ static void check(struct problem_list *list, void *userdata)
 	check_containers(agentd, list);
 	writers_check(agentd, list);
 	settle_check(agentd->settle, list);
+	strays_check(agentd, list);
 	image_data_check(agentd, list);
 	freezer_check(agentd->freezer, list);
 	image_watch_check(agentd, list);
@@ -109,12 +111,14 @@ static void poll_all(void *userdata)
 
 	engine_ping(agentd->engine);
 	bridge_watch_poll(agentd);
+	address_watch_poll(agentd);
 	image_watch_poll(agentd);
 	runtime_watch_poll(agentd);
 	disk_watch_poll(agentd->disk_watch);
 	old_images_poll(agentd->old_images);
 	memory_watch_poll(agentd);
 	image_scans_poll(agentd);
+	strays_poll(agentd);
 }
 
 const struct health_ops agentd_health = { .check = check, .poll = poll_all };

@@ -8,6 +8,7 @@
 
 #define DELAY_MIN_USEC SECOND_USEC
 #define DELAY_SPREAD_USEC (4 * SECOND_USEC)
+#define FIRST_SPREAD_USEC (SECOND_USEC / 4) /* visitors are waiting for a first certificate */
 #define LEASE_POLL_USEC (SECOND_USEC / 4)
 #define SLEEP_MAX_S 600 /* the wall clock may jump */
 #define CLOCK_PAUSE_USEC (60 * SECOND_USEC)
@@ -132,7 +133,15 @@ static bool is_held_elsewhere(const struct work *work)
 		       LEASE_REFUSE;
 }
 
-static void take_lease(struct work *work)
+static uint64_t delay_usec(const struct work *work, const struct secure_host *host)
+{
+	if (host && !schedule_entry(&work->certd->vault, host))
+		return randombytes_uniform(FIRST_SPREAD_USEC);
+	return DELAY_MIN_USEC + randombytes_uniform(DELAY_SPREAD_USEC);
+}
+
+/* `host` is the one that is due first, or NULL. */
+static void take_lease(struct work *work, const struct secure_host *host)
 {
 	static const struct held_lease_ops ops = { .changed = on_lease, .executes = is_executing };
 	struct certd *certd = work->certd;
@@ -146,7 +155,7 @@ static void take_lease(struct work *work)
 	const uint64_t now = boot_now_usec();
 
 	if (!work->start_usec)
-		work->start_usec = now + DELAY_MIN_USEC + randombytes_uniform(DELAY_SPREAD_USEC);
+		work->start_usec = now + delay_usec(work, host);
 	if (now < work->start_usec) {
 		timer_arm(work->task->timer, work->start_usec - now);
 		return;
@@ -196,7 +205,7 @@ static void advance(struct task *task)
 		return;
 	}
 	if (!work->lease)
-		take_lease(work);
+		take_lease(work, host);
 	if (!work->may_work || !keys_ensure_all(task) || !host || due_s > schedule.now_s)
 		return;
 	issuer = schedule_issuer(&schedule, host->host, host->options->tls.mode);

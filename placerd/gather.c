@@ -3,6 +3,7 @@
 #include "placerd/placerd.h"
 
 #include "lib/model/namespace/assumption.h"
+#include "lib/model/namespace/takeover.h"
 
 struct gathering {
 	LIST_ENTRY(gathering) entry;
@@ -164,6 +165,7 @@ static void list_images(struct gathering *g)
 {
 	const struct manifest *manifest = g->request->manifest;
 	const struct namespace_entry *own = snapshot_namespace(g->snapshot, manifest->ns);
+	const struct takeover *takeover = g->request->takeover;
 
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const char *name = manifest->services[i].name;
@@ -175,6 +177,10 @@ static void list_images(struct gathering *g)
 			strv_push_unique(&g->images, xstrdup(pinned));
 		if (committed && committed->digest)
 			strv_push_unique(&g->images, xstrdup(committed->digest));
+	}
+	for (size_t i = 0; takeover && i < takeover->n_containers; i++) {
+		strv_push_unique(&g->images, xstrdup(takeover->containers[i].image));
+		strv_push_unique(&g->images, xstrdup(takeover->containers[i].digest));
 	}
 }
 

@@ -12,6 +12,8 @@ static const struct config_row rows[] = {
 	  "address on which the gateway listens for HTTP; may be given several times", 0, 0 },
 	{ "gateway-https", CONFIG_STRV, offsetof(struct placerd_config, gateway_https), NULL,
 	  "ADDRESS:PORT", "the same for HTTPS, while a route has TLS", 0, 0 },
+	{ "gateway-fallback-https", CONFIG_STRING, offsetof(struct placerd_config, gateway_fallback_https), NULL,
+	  "ADDRESS:PORT", "if set, the gateway listens for HTTPS also without such a route", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct placerd_config, gateway_address), "*",
 	  "ADDRESS", "address on which the gateway listens for tcp routes", 0, 0 },
 	CONFIG_END,

@@ -138,6 +138,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.suspect = suspect,
 		.read_ms = done ? report->read_ms : 0,
 		.reflink = done && report->reflink,
+		.in_memory = state == VOLUME_STEP_FAILED && report->in_memory,
 		.full = state == VOLUME_STEP_FAILED && report->full,
 		.ended_early = done && report->ended_early,
 	};

@@ -54,6 +54,7 @@ struct report {
 	bool succeeded;
 	bool full;
 	bool reflink;
+	bool in_memory;
 	bool ended_early;
 	int64_t read_ms, disk_bytes;
 	uint64_t waited_usec; /* for the disk to sync, or because of the rate */

@@ -72,7 +72,12 @@ static int run_measure(const struct work *work, struct failure *failure)
 	work->report->total_bytes = survey.disk_bytes;
 	work->report->files = survey.files;
 	work->report->reflink = has_reflinks();
-	return refuse_memory(failure) ?: survey_refuse(&survey, failure);
+	r = survey_refuse(&survey, failure);
+	if (r < 0)
+		return r;
+	r = refuse_memory(failure);
+	work->report->in_memory = r < 0 && failure->code == FAILURE_REFUSED;
+	return r;
 }
 
 static int run_disk(const struct work *work, struct failure *failure)

@@ -1,6 +1,8 @@
 /* Actual state (pure): parses HAProxy's reports about its process, servers and map. */
 #include "routed/haproxy.h"
 
+#define CLOSE_MAX_BYTES 12000 /* within the smallest buffer of the master */
+
 /* Bits of the admin state in `show servers state` (format version 1). */
 #define ADMIN_MAINT 0x01
 #define ADMIN_DRAIN 0x08
@@ -140,7 +142,8 @@ int actual_read_servers(struct actual *actual, const char *reply)
 		int64_t admin;
 
 		if ((*line)[0] == '#' || streq(words[1], SUCCESSOR) ||
-		    streq(words[1], HAS_PASSTHROUGH))
+		    streq(words[1], HAS_PASSTHROUGH) || streq(words[1], FALLBACK_HTTP) ||
+		    streq(words[1], FALLBACK_HTTPS))
 			continue;
 		if (n < ARRAY_SIZE(words) || !is_word(words[1]) || !is_word(words[3]) ||
 		    int_parse(words[6], 0, 255, &admin) < 0 ||
@@ -201,8 +204,13 @@ int actual_read_older(struct actual *older, const char *reply)
 	return read_stats(older, reply, true);
 }
 
+static void add_command(struct strbuf *command, int64_t pid, const char *text)
+{
+	strbuf_printf(command, "%s@!%lld %s", command->size ? ";" : "", (long long)pid, text);
+}
+
 /* Old processes are listed as `PID worker …` after the line `# old workers`. */
-static char *worker_command(const char *reply, bool only_old, const char *text)
+static char *worker_command(const char *reply, bool only_old, const char *const *texts)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
 	struct strbuf command = STRBUF_INIT;
@@ -216,20 +224,61 @@ static char *worker_command(const char *reply, bool only_old, const char *text)
 			old = str_starts(*line, "# old workers");
 		else if ((old || !only_old) && strv_count(words) > 1 && streq(words[1], "worker") &&
 			 int_parse(words[0], 1, INT32_MAX, &pid) == 0)
-			strbuf_printf(&command, "%s@!%lld %s", command.size ? ";" : "",
-				      (long long)pid, text);
+			for (const char *const *text = texts; *text; text++)
+				add_command(&command, pid, *text);
 	}
 	return command.size ? strbuf_steal(&command) : NULL;
 }
 
 char *actual_older_command(const char *reply)
 {
-	return worker_command(reply, true, "show stat -1 4 -1");
+	return worker_command(reply, true, (const char *[]){ "show stat -1 4 -1", NULL });
 }
 
 char *actual_sessions_command(const char *reply)
 {
-	return worker_command(reply, false, "show sess all");
+	return worker_command(reply, false, (const char *[]){ "show sess all", NULL });
+}
+
+char *actual_fallback_command(const char *reply)
+{
+	static const char table[] = "show table " FALLBACK_HTTPS " data.conn_cur gt 0";
+
+	return worker_command(reply, false,
+			      (const char *[]){ "show info", table, "show sess", NULL });
+}
+
+/* Each process sends `Pid: N`, the lines `0x…: key=CLIENT/HOST …` of its table, and the lines
+ * `0x…: proto=… src=CLIENT fe=… be=…` of its sessions. */
+char *actual_close_command(const char *reply, const struct table *table)
+{
+	_cleanup_(map_clear_borrowed) struct map clients = MAP_INIT;
+	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
+	struct strbuf command = STRBUF_INIT;
+	int64_t pid = 0;
+
+	for (char **line = lines; line && *line && command.size < CLOSE_MAX_BYTES; line++) {
+		char *words[5] = { NULL }, *slash = NULL;
+		const size_t n = split(*line, " ", words, ARRAY_SIZE(words));
+
+		if (n == 2 && streq(words[0], "Pid:") &&
+		    int_parse(words[1], 1, INT32_MAX, &pid) == 0)
+			map_clear_borrowed(&clients);
+		if (n < ARRAY_SIZE(words) || !str_starts(words[0], "0x"))
+			continue;
+		if (str_starts(words[1], "key=") && (slash = strchr(words[1], '/'))) {
+			*slash = '\0';
+			if (options_know_host(table, slash + 1))
+				map_put(&clients, words[1] + strlen("key="), *line);
+		} else if (streq(words[4], "be=" FALLBACK_HTTPS) && str_starts(words[2], "src=") &&
+			   map_get(&clients, words[2] + strlen("src="))) {
+			_cleanup_free_ char *text = xasprintf(
+				"shutdown session %.*s", (int)strcspn(words[0], ":"), words[0]);
+
+			add_command(&command, pid, text);
+		}
+	}
+	return command.size ? strbuf_steal(&command) : NULL;
 }
 
 /* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N …`.

@@ -220,6 +220,12 @@ static bool is_ipv4_only(const struct routed_config *config)
 	return wildcard && !config->gateway_ipv6;
 }
 
+static json_t *fallback_status(const struct fallback *fallback)
+{
+	return json_pack("{s:s*, s:s*, s:b}", "http", fallback->http, "https", fallback->https,
+			 "proxy_protocol", fallback->proxy_protocol);
+}
+
 static json_t *status(void *userdata)
 {
 	const struct routed *routed = userdata;
@@ -233,6 +239,8 @@ static json_t *status(void *userdata)
 	json_object_set_new(json, "haproxy", proxy_status(routed));
 	if (is_ipv4_only(routed->config))
 		json_object_set_new(json, "ipv4_only", json_true());
+	if (routed->config->fallback.http || routed->config->fallback.https)
+		json_object_set_new(json, "fallback", fallback_status(&routed->config->fallback));
 	json_object_set_new(json, "held", held);
 	json_object_set_new(json, "unserved", unserved);
 	return json;

@@ -11,6 +11,10 @@
 /* The backend through which an old HAProxy process forwards requests to the new process after a
  * reload. routed never modifies it. */
 #define SUCCESSOR "successor"
+/* routed does not modify the backends of the fallback either. */
+#define FALLBACK_HTTP "fallback-http"
+#define FALLBACK_HTTPS "fallback-https"
+#define IF_UNROUTED " if { var(txn.fallback) -m found }"
 /* Backends whose presence shows what HAProxy's configuration can do. The first is missing while
  * HAProxy runs the configuration of an earlier version. */
 #define HAS_OPTIONS "options"
@@ -84,6 +88,11 @@ char *actual_sessions_command(const char *reply);
 /* Counts the WebSockets and event streams of these instances in the reply to that command. Returns
  * -EBUSY if they also have another session. */
 int64_t actual_count_streams(const char *reply, char *const *instances);
+/* Like actual_sessions_command(), for the TLS connections of the fallback. */
+char *actual_fallback_command(const char *reply);
+/* Parses the reply to that command. Returns the master's command that closes connections whose host
+ * has a route in the table, or NULL if there are none. The caller owns the string. */
+char *actual_close_command(const char *reply, const struct table *table);
 
 /* --- diff.c */
 
@@ -131,6 +140,7 @@ struct render {
 	int64_t head;	  /* maximum size of request headers, in bytes */
 	int64_t pool;
 	int64_t connections; /* limit per namespace and per client address */
+	struct fallback fallback;
 };
 static inline bool render_trusts(const struct render *render)
 {
@@ -177,6 +187,15 @@ void rules_render_options(struct strbuf *out, const struct render *render);
 void rules_render_moved(struct strbuf *out);
 /* The rules of a pool; they precede those of rules_render_service(). */
 void rules_render_pool(struct strbuf *out, const struct render *render, unsigned pool);
+
+/* --- rules-fallback.c: each appends nothing without a fallback */
+
+/* The rules of the frontend for HTTP, and its `use_backend`. */
+void rules_render_fallback_http(struct strbuf *out, const struct render *render);
+void rules_render_fallback_choice(struct strbuf *out, const struct render *render);
+/* The rules of the frontend that reads the SNI. They need txn.host, and set txn.fallback. */
+void rules_render_fallback_tls(struct strbuf *out, const struct render *render);
+void rules_render_fallback_backends(struct strbuf *out, const struct render *render);
 
 /* --- haproxy.c */
 

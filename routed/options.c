@@ -180,8 +180,8 @@ static void apply(struct table *table, struct table_route *route, const struct o
 	strbuf_clear(&out);
 }
 
-/* A default route, and a wildcard that is passed through, get only hosts that have no route. A
- * default route that is passed through gets no host whose TLS the gateway ends. */
+/* The fallback, a default route, and a wildcard that is passed through get only hosts that have no
+ * route. A default route that is passed through gets no host whose TLS the gateway ends. */
 static void add_known_hosts(struct table *table)
 {
 	for (size_t i = 0; i < table->n_routes; i++) {
@@ -193,8 +193,8 @@ static void add_known_hosts(struct table *table)
 		if (route->kind == KIND_HTTP && route->owner)
 			add_entry(table,
 				  str_starts(route->host, "*.")
-					  ? xasprintf("%s@wildcard", route->host + 2)
-					  : xasprintf("%s@known", route->host),
+					  ? xasprintf("%s" KEY_WILDCARD, route->host + 2)
+					  : xasprintf("%s" KEY_KNOWN, route->host),
 				  "1");
 	}
 }
@@ -204,7 +204,7 @@ static void close_hosts(struct table *table)
 {
 	for (char **host = table->closed; host && *host; host++) {
 		add_entry(table, xasprintf("%s/", *host), NO_ROUTE);
-		add_entry(table, xasprintf("%s@known", *host), "1");
+		add_entry(table, xasprintf("%s" KEY_KNOWN, *host), "1");
 	}
 	for (char **host = table->closed_tls; host && *host; host++)
 		add_entry(table, xasprintf("%s@tls", *host), "1");
@@ -229,9 +229,10 @@ static void add_cookies(struct table *table, const struct table_backend *backend
 
 void options_apply(struct table *table, const struct offers *offers)
 {
-	bool fallback = false;
+	bool fallback = offers->fallback.http || offers->fallback.https;
 
 	table_reset(table);
+	table->https = table->passthrough = offers->fallback.https && !offers->https_error;
 	if (table->state != GATEWAY_READY)
 		add_entry(table, xstrdup(KEY_UNREADY), "1");
 	for (size_t i = 0; i < table->n_backends; i++)
@@ -258,4 +259,13 @@ void options_apply(struct table *table, const struct offers *offers)
 			  xasprintf("%s" ROUTE_CHALLENGE_PATH "/", table->challenges[i].host),
 			  value ? value : NO_ROUTE);
 	}
+}
+
+bool options_know_host(const struct table *table, const char *host)
+{
+	const char *dot = strchr(host, '.');
+	_cleanup_free_ char *known = xasprintf("%s" KEY_KNOWN, host);
+	_cleanup_free_ char *wildcard = xasprintf("%s" KEY_WILDCARD, dot ? dot + 1 : "");
+
+	return map_get(&table->entries, known) || map_get(&table->entries, wildcard);
 }

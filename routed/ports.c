@@ -96,12 +96,14 @@ static bool holds_port(const struct actual *actual, const char *port)
 	return is_listening(actual, port) || actual_has_backend(actual, marker);
 }
 
-static bool has_tls(const struct table *table)
+static bool has_tls(const struct routed *routed)
 {
+	const struct table *table = routed->table;
+
 	for (size_t i = 0; i < table->n_routes; i++)
 		if (table->routes[i].owner && table->routes[i].options.tls.mode)
 			return true;
-	return false;
+	return routed->config->fallback.https != NULL;
 }
 
 /* Whether HAProxy itself has the port for HTTPS, which no route needs any longer. */
@@ -109,8 +111,7 @@ static bool takes_https_port(const struct routed *routed, const char *port)
 {
 	for (char **bind = routed->https; bind && *bind; bind++)
 		if (streq(strrchr(*bind, ':') + 1, port))
-			return actual_has_backend(&routed->actual, HAS_HTTPS) &&
-			       !has_tls(routed->table);
+			return actual_has_backend(&routed->actual, HAS_HTTPS) && !has_tls(routed);
 	return false;
 }
 
@@ -135,7 +136,7 @@ char *ports_https_error(const struct routed *routed)
 {
 	char *error = NULL;
 
-	if (!has_tls(routed->table))
+	if (!has_tls(routed))
 		return NULL;
 	for (char **bind = routed->https; !error && bind && *bind; bind++)
 		error = check_https(routed, *bind);
@@ -164,7 +165,7 @@ static char *ipv6_error(const struct routed *routed)
 
 	if (!routed->ipv6 || actual_has_backend(&routed->actual, HAS_IPV6))
 		return NULL;
-	binds = all_binds(routed, has_tls(routed->table));
+	binds = all_binds(routed, has_tls(routed));
 	for (char **bind = binds; bind && *bind; bind++) {
 		_cleanup_free_ char *host = NULL;
 		int64_t port = 0;
@@ -225,9 +226,11 @@ static char *check_http(const struct routed *routed, const char *bind)
 	_cleanup_free_ char *host = NULL;
 	int64_t port = 0;
 	int r = render_bind_parse(bind, &host, &port);
+	/* With a fallback, no project needs the port again. */
+	const bool is_reserved = routed->table->taking_over && !routed->config->fallback.http;
 
 	if (r == 0 && !holds_port(&routed->actual, strrchr(bind, ':') + 1))
-		r = routed->table->taking_over ? -EADDRINUSE : try_listen(routed, host, port);
+		r = is_reserved ? -EADDRINUSE : try_listen(routed, host, port);
 	return r < 0 ? xasprintf("cannot listen for HTTP on %s: %s", bind, strerror(-r)) : NULL;
 }
 
@@ -243,7 +246,7 @@ static char *http_error(const struct routed *routed)
 /* A free port is not enough, because the containers that have it may be restarting. */
 static void check_waiting(struct routed *routed)
 {
-	bool is_needed = false;
+	bool is_needed = routed->config->fallback.http != NULL;
 
 	for (size_t i = 0; i < routed->table->n_routes; i++)
 		is_needed |= routed->table->routes[i].kind != KIND_TCP;

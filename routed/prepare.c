@@ -27,6 +27,7 @@ void prepare_paths(struct routed *routed)
 
 	keys_init(&routed->keys, routed->config->keys ? routed->config->keys : keys,
 		  routed->config->certificates ? routed->config->certificates : SUPPLY_DIRECTORY);
+	routed->keys.offers.fallback = routed->config->fallback;
 	routed->https = gateway_https_addresses(routed->config->gateway_http,
 						routed->config->gateway_https);
 	if (routed->config->gateway_ipv6 && !kernel_lacks_ipv6())
@@ -137,6 +138,7 @@ static struct render render_of(const struct routed *routed)
 		.head = routed->config->head,
 		.pool = routed->config->pool,
 		.connections = routed->config->connections,
+		.fallback = routed->config->fallback,
 	};
 }
 
@@ -284,7 +286,7 @@ int prepare_files(struct routed *routed)
 	int r;
 
 	routed->table = prepare_saved(config, NULL);
-	routed->waits = config->gateway_wait && !routed->table->n_routes;
+	routed->waits = config->gateway_wait && !config->fallback.http && !routed->table->n_routes;
 	if (!master_answers(routed->master)) {
 		r = config->gateway_wait ? 0 : ports_check_http(config);
 		if (r < 0)

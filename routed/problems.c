@@ -135,7 +135,13 @@ static void check_proxy(const struct routed *routed, struct problem_list *list)
 	if (routed->http_error)
 		problem_raise(
 			list, PROBLEM_HTTP_UNAVAILABLE, NULL,
-			next_step_new("deploy the Compose project that has the port, or stop it"),
+			next_step_new(
+				"%s",
+				routed->config->fallback.http
+					? "move the proxy that has the port to the fallback's ports"
+					: "deploy the Compose project that has the port, or stop "
+					  "it; for a proxy, see \"Keep an existing proxy\" in the "
+					  "manual"),
 			"%s", routed->http_error);
 	if (routed->ipv6_error)
 		problem_raise(list, PROBLEM_IPV6_UNAVAILABLE, NULL,
@@ -189,6 +195,8 @@ static void check(struct problem_list *list, void *userdata)
 	const struct table *table = routed->table;
 
 	check_proxy(routed, list);
+	greeter_check(routed->http_greeter, list);
+	greeter_check(routed->https_greeter, list);
 	check_projection(list, routed->projection);
 	check_machines(routed, list);
 	for (size_t i = 0; i < table->n_held; i++)

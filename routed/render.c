@@ -305,23 +305,28 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		"\ttcp-request content set-var(txn.to) str(" ROUTE_DEFAULT_TLS "/),map_str(%s) "
 		"unless { var(txn.to) -m beg s } or "
 		"{ var(txn.host),concat(@tls),map_str(%s) -m found } or "
-		"{ var(txn.key),rtrim(/),concat(@tls),map_str(%s) -m found }\n"
+		"{ var(txn.key),rtrim(/),concat(@tls),map_str(%s) -m found }\n",
+		render->map, render->map, render->map, render->map, render->map, render->map);
+	rules_render_fallback_tls(out, render);
+	strbuf_printf(
+		out,
 		"%s\ttcp-request content accept unless { var(txn.to) -m beg s }\n"
 		"\ttcp-request content track-sc0 var(txn.to),field(3,|),field(1,/) table "
 		"namespaces\n"
 		"\ttcp-request content reject if { sc0_conn_cur gt %lld }\n"
 		"\tuse_backend %%[var(txn.to),field(1,|)] if { var(txn.to) -m beg s }\n"
-		"\tdefault_backend " HAS_PASSTHROUGH "\n"
+		"%s\tdefault_backend " HAS_PASSTHROUGH "\n"
 		"defaults passed from common\n"
 		"\tmode tcp\n"
 		"\ttimeout server 1h\n"
 		"backend " HAS_DEFAULT_TLS " from passed\n"
 		"backend " HAS_PASSTHROUGH " from passed\n"
 		"\tserver inner %s send-proxy-v2 proxy-v2-options unique-id\n\n",
-		render->map, render->map, render->map, render->map, render->map, render->map,
 		log ? "\ttcp-request content set-log-level silent unless { var(txn.to) -m beg s }\n"
 		    : "",
-		(long long)render->connections, inner);
+		(long long)render->connections,
+		render->fallback.https ? "\tuse_backend " FALLBACK_HTTPS IF_UNROUTED "\n" : "",
+		inner);
 }
 
 /* HAProxy answers this path before it evaluates any rule. A service's 503 is that of its backend.
@@ -367,6 +372,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      "\nbackend " SUCCESSOR " from common\n"
 		      "\tserver relay %s send-proxy-v2\n\n",
 		      render->relay);
+	rules_render_fallback_backends(out, render);
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	strbuf_puts(out, "backend " HAS_FAILURE_LOG " from common\n");

@@ -41,6 +41,15 @@ static const struct config_row rows[] = {
 	  NULL, NULL, "require the PROXY protocol from the trusted load balancers", 0, 0 },
 	{ "gateway-wait", CONFIG_BOOL, offsetof(struct routed_config, gateway_wait), NULL, NULL,
 	  "open the HTTP ports only when a route needs them, and they are free", 0, 0 },
+	{ "gateway-fallback-http", CONFIG_STRING, offsetof(struct routed_config, fallback.http),
+	  NULL, "ADDRESS:PORT",
+	  "proxy on loopback that gets the HTTP requests for hosts without a route", 0, 0 },
+	{ "gateway-fallback-https", CONFIG_STRING, offsetof(struct routed_config, fallback.https),
+	  NULL, "ADDRESS:PORT", "the same for TLS connections, which are passed untouched", 0, 0 },
+	{ "gateway-fallback-proxy-protocol", CONFIG_BOOL,
+	  offsetof(struct routed_config, fallback.proxy_protocol), "yes", NULL,
+	  "send it the visitor's address; with =no, it takes every visitor for a local client", 0,
+	  0 },
 	{ "pool", CONFIG_INT, offsetof(struct routed_config, pool), "512", "N",
 	  "number of HTTP services that can be routed without a reload", 1, 10000 },
 	CONFIG_END,
@@ -75,7 +84,48 @@ static int taken_ports(struct routed *routed)
 			return -EINVAL;
 		*array_add(routed->taken, routed->n_taken) = port;
 	}
+	for (char **bind = routed->https; routed->config->fallback.https && bind && *bind; bind++)
+		*array_add(routed->taken, routed->n_taken) = port_of("gateway-https", *bind);
 	return 0;
+}
+
+static bool listens_at(char *const *binds, const char *host, int64_t port)
+{
+	for (; binds && *binds; binds++) {
+		_cleanup_free_ char *own = NULL;
+		int64_t own_port;
+
+		if (render_bind_parse(*binds, &own, &own_port) >= 0 && own_port == port &&
+		    addresses_overlap(own, host))
+			return true;
+	}
+	return false;
+}
+
+/* Whoever reaches a port with the PROXY protocol can claim any address. */
+static int check_fallback(const struct routed_config *config, const char *option, const char *text)
+{
+	_cleanup_(strv_freep) char **https =
+		gateway_https_addresses(config->gateway_http, config->gateway_https);
+	_cleanup_free_ char *host = NULL;
+	struct address address;
+	int64_t port;
+
+	if (!text)
+		return 0;
+	if (render_bind_parse(text, &host, &port) < 0 ||
+	    address_parse(text, ADDRESS_PORT_REQUIRED, &address) < 0 ||
+	    !address_is_loopback(&address))
+		log_error("cannot use %s '%s': it is not a loopback address with a port, such as "
+			  "127.0.0.1:8080",
+			  option, text);
+	else if (listens_at(config->gateway_http, host, port) || listens_at(https, host, port))
+		log_error("cannot use %s '%s': the gateway itself listens there; move the proxy to "
+			  "another port",
+			  option, text);
+	else
+		return 0;
+	return -EINVAL;
 }
 
 static int check_values(const void *values)
@@ -107,7 +157,9 @@ static int check_values(const void *values)
 				  *network);
 			return -EINVAL;
 		}
-	return 0;
+	if (check_fallback(config, "gateway-fallback-http", config->fallback.http) < 0)
+		return -EINVAL;
+	return check_fallback(config, "gateway-fallback-https", config->fallback.https);
 }
 
 struct routed *routed_new(struct daemon *daemon, const struct routed_config *config)
@@ -140,6 +192,9 @@ void routed_free(struct routed *routed)
 	waiters_clear(&routed->applied_waiters);
 	waiters_clear(&routed->drained_waiters);
 	traffic_sampler_free(routed->sampler);
+	greeter_free(routed->http_greeter);
+	greeter_free(routed->https_greeter);
+	closer_free(routed->closer);
 	receiver_free(routed->receiver);
 	records_clear(&routed->records);
 	observer_free(routed->observer);
@@ -195,6 +250,9 @@ static int run(int argc, char **argv)
 		return r;
 	routed->sampler = traffic_sampler_new(routed);
 	routed->receiver = receiver_new(routed);
+	routed->http_greeter = greeter_new(routed->loop, &config.fallback, false);
+	routed->https_greeter = greeter_new(routed->loop, &config.fallback, true);
+	routed->closer = config.fallback.https ? closer_new(routed) : NULL;
 	return daemon_loop(daemon);
 }
 

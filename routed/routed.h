@@ -48,12 +48,13 @@ struct routed_config {
 	char *gateway_ipv6;    /* --gateway-ipv6: see render_ipv6_bind(); or NULL */
 	char **trust;	       /* --gateway-trust: trusted load balancers */
 	bool gateway_wait;
-	int64_t head;	     /* --gateway-head: maximum size of request headers, bytes */
-	int64_t connections; /* --gateway-connections: limit per namespace and address */
-	int64_t pool;	     /* --pool: number of predeclared HTTP backends */
-	bool proxy_protocol; /* --gateway-proxy-protocol */
-	bool access_log;     /* --gateway-access-log */
-	bool passthrough;    /* --gateway-passthrough */
+	int64_t head;		  /* --gateway-head: maximum size of request headers, bytes */
+	int64_t connections;	  /* --gateway-connections: limit per namespace and address */
+	int64_t pool;		  /* --pool: number of predeclared HTTP backends */
+	bool proxy_protocol;	  /* --gateway-proxy-protocol */
+	bool access_log;	  /* --gateway-access-log */
+	bool passthrough;	  /* --gateway-passthrough */
+	struct fallback fallback; /* --gateway-fallback-* */
 };
 
 /* --- sync.c */
@@ -108,9 +109,11 @@ struct routed {
 	char *ipv6_error; /* why it is not used, or NULL */
 	struct keys keys;
 	struct loader *loader;
-	struct map records;	   /* namespace → struct traffic_record */
-	struct sampler *sampler;   /* adds the counters to the records */
-	struct receiver *receiver; /* adds the failed requests */
+	struct map records;			      /* namespace → struct traffic_record */
+	struct sampler *sampler;		      /* adds the counters to the records */
+	struct receiver *receiver;		      /* adds the failed requests */
+	struct greeter *http_greeter, *https_greeter; /* NULL without that fallback */
+	struct closer *closer;			      /* NULL without a fallback for HTTPS */
 	char *socket, *master, *relay, *log_socket, *map_path, *config_path, *saved_path;
 	char *rendered;		 /* last written content of haproxy.cfg */
 	char *rendered_map;	 /* last written content of the map file */
@@ -238,6 +241,21 @@ void traffic_serve(struct bus_call *call, void *request, void *userdata);
 struct receiver *receiver_new(struct routed *routed);
 void receiver_free(struct receiver *receiver);
 void receiver_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- greeter.c */
+
+/* Tests the fallback for HTTPS or for HTTP at intervals. Returns NULL if there is none. */
+struct greeter *greeter_new(sd_event *loop, const struct fallback *fallback, bool tls);
+/* These accept NULL. */
+void greeter_free(struct greeter *greeter);
+void greeter_check(const struct greeter *greeter, struct problem_list *list);
+
+/* --- closer.c */
+
+struct closer *closer_new(struct routed *routed);
+void closer_free(struct closer *closer);
+/* Call it when HAProxy has the table. Accepts NULL. */
+void closer_sync(struct closer *closer);
 
 /* --- bus.c */
 

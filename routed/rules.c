@@ -214,6 +214,7 @@ void rules_render(struct strbuf *out, const struct render *render)
 {
 	accept_usual(out, render);
 	accept_for_successor(out);
+	rules_render_fallback_http(out, render);
 	refuse(out, render);
 	remove_headers(out, render);
 	rule(out, "set-var(txn.host) req.fhdr(host),host_only,rtrim(.)");
@@ -227,8 +228,9 @@ void rules_render(struct strbuf *out, const struct render *render)
 	rules_render_options(out, render);
 	strip(out);
 	rules_render_moved(out);
-	strbuf_puts(out, "\tuse_backend " SUCCESSOR " if { stopping }\n"
-			 "\tuse_backend %[var(txn.to),field(1,|)]\n");
+	strbuf_puts(out, "\tuse_backend " SUCCESSOR " if { stopping }\n");
+	rules_render_fallback_choice(out, render);
+	strbuf_puts(out, "\tuse_backend %[var(txn.to),field(1,|)]\n");
 }
 
 /* Many services read only one line of X-Forwarded-For, and `option forwardfor` adds another. */

@@ -163,6 +163,7 @@ static enum sync_state table_reached(struct routed *routed)
 	if (actual_has_backend(&routed->actual, HAS_HTTPS) &&
 	    routed->table->state != GATEWAY_REMOVED)
 		loader_sync(routed->loader, routed->table, routed->actual.pid);
+	closer_sync(routed->closer);
 	sync_confirm(routed);
 	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
 					     : end_cycle(routed);

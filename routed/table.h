@@ -25,6 +25,9 @@
 enum { POOL_STICKY = 1, POOL_COMPRESS = 2, POOLS = 4 };
 /* While the map has this key, the health path answers 503. */
 #define KEY_UNREADY "gateway@unready"
+/* These end the keys for a host with a route, and for the domain of a wildcard with one. */
+#define KEY_KNOWN "@known"
+#define KEY_WILDCARD "@wildcard"
 
 /* --- view.c */
 
@@ -256,15 +259,23 @@ const char *role_options(const struct table_backend *backend, enum server_role r
 #define LACK_CERTIFICATE "certd has supplied no certificate"
 #define LACK_PASSWORDS "certd has not supplied the passwords"
 
+/* Another proxy of this machine, which gets the hosts without a route. */
+struct fallback {
+	char *http, *https; /* ADDRESS:PORT, or NULL */
+	bool proxy_protocol;
+};
 /* What the gateway has for the options of its routes. */
 struct offers {
-	struct map items;    /* name → struct supply_item */
-	struct map refusals; /* host → why HAProxy has refused its certificate */
-	char *https_error;   /* why the gateway cannot listen for HTTPS, or NULL */
+	struct map items;	  /* name → struct supply_item */
+	struct map refusals;	  /* host → why HAProxy has refused its certificate */
+	char *https_error;	  /* why the gateway cannot listen for HTTPS, or NULL */
+	struct fallback fallback; /* borrowed */
 };
 /* Sets the table's fields that are not saved; call it again after the slots have changed. A route
  * whose passwords are not on offer refuses all requests. */
 void options_apply(struct table *table, const struct offers *offers);
+/* Whether a route keeps the host from the fallback. */
+bool options_know_host(const struct table *table, const char *host);
 
 /* --- hosts.c */
 

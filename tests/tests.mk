@@ -89,6 +89,10 @@ need-old-rsync:
 need-s3: need-offsite
 	@tests/setup/conda $(BUILD)/conda
 
+need-proxies:
+	@$(PACKAGES_FOR) compose https
+	@tests/setup/conda $(BUILD)/proxies caddy traefik
+
 need-node:
 	@tests/setup/conda $(BUILD)/node nodejs=22
 

@@ -3,22 +3,51 @@
 #include "agentd/deploy/takeover.h"
 #include "lib/model/manifest/compose-name.h"
 
+#include <ctype.h>
+
 #define LABEL "com.docker.compose."
+#define PODMAN_LABEL "io.podman.compose.project"
 
 static const char *text_at(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
-/* The object also needs the label `required`, because an image that Compose has built gives the
- * project's label to every container. */
+/* The object also needs the label `required`, or that of podman-compose, because an image that
+ * Compose has built gives the project's label to every container. */
 static bool is_of_project(const json_t *object, const char *ns, const char *required)
 {
 	const json_t *labels = json_object_get(object, "Labels");
 	const char *project = text_at(labels, LABEL "project");
 	_cleanup_free_ char *name = project ? name_from_compose(project) : NULL;
 
-	return streq(name, ns) && text_at(labels, required) && !text_at(labels, "ployz.namespace");
+	return streq(name, ns) && (text_at(labels, required) || text_at(labels, PODMAN_LABEL)) &&
+	       !text_at(labels, "ployz.namespace");
+}
+
+/* podman-compose marks such a container only by the end of its name, as in shop_db_tmp4711. */
+static bool is_one_off(const json_t *listed)
+{
+	const char *label = text_at(json_object_get(listed, "Labels"), LABEL "oneoff");
+	const char *name = json_string_value(json_array_get(json_object_get(listed, "Names"), 0));
+	const char *end = name ? strrchr(name, '_') : NULL;
+
+	if (label)
+		return streq(label, "True");
+	return end && str_starts(end, "_tmp") && isdigit((unsigned char)end[strlen("_tmp")]);
+}
+
+/* Returns the volume's key in the Compose file. podman-compose has it only in the name. */
+static const char *key_of(const json_t *volume)
+{
+	const json_t *labels = json_object_get(volume, "Labels");
+	const char *name = text_at(volume, "Name"), *project = text_at(labels, LABEL "project");
+
+	if (text_at(labels, LABEL "volume"))
+		return text_at(labels, LABEL "volume");
+	if (str_starts(name, project) && name[strlen(project)] == '_')
+		return name + strlen(project) + 1;
+	return name;
 }
 
 /* A container of `compose run` may write to the data, and cannot be started again. */
@@ -26,7 +55,7 @@ enum project_role labels_role(const json_t *listed, const char *ns)
 {
 	if (!text_at(listed, "Id") || !is_of_project(listed, ns, LABEL "oneoff"))
 		return PROJECT_UNRELATED;
-	if (!streq(text_at(json_object_get(listed, "Labels"), LABEL "oneoff"), "True"))
+	if (!is_one_off(listed))
 		return PROJECT_MEMBER;
 	return streq(text_at(listed, "State"), "running") ? PROJECT_OBSTACLE : PROJECT_UNRELATED;
 }
@@ -42,9 +71,7 @@ void labels_add_volume(struct takeover *found, struct pairs *devices, const json
 	if (device && *device == '/' && strstr(text_at(options, "o") ?: "", "bind"))
 		pairs_add(devices, name, device);
 	if (is_of_project(volume, ns, LABEL "volume"))
-		pairs_add(&found->volumes,
-			  text_at(json_object_get(volume, "Labels"), LABEL "volume"),
-			  pairs_get(devices, name) ?: name);
+		pairs_add(&found->volumes, key_of(volume), pairs_get(devices, name) ?: name);
 }
 
 void labels_add_container(struct takeover *found, const struct pairs *devices, const json_t *json,

@@ -2,13 +2,16 @@
 #include "agentd/agentd.h"
 #include "agentd/deploy/takeover.h"
 
+#define NOT_FOUND 404
+
 struct project_search {
 	LIST_ENTRY(project_search) link;
 	struct agentd *agentd;
 	struct bus_call *call;
-	const char *ns; /* owned by `call` */
+	const struct project_ref *asked; /* owned by `call` */
 	struct engine_request *request;
 	json_t *listed;	      /* the containers, whose ports only this form has */
+	json_t *inspected;    /* the container whose image is being inspected */
 	struct pairs devices; /* engine volume → the directory that it binds */
 	size_t next;
 	struct takeover found;
@@ -19,6 +22,7 @@ static void search_free(struct project_search *search)
 	LIST_REMOVE(search, link);
 	engine_cancel(search->request);
 	json_decref(search->listed);
+	json_decref(search->inspected);
 	pairs_free(&search->devices);
 	codec_clear(&takeover_schema, &search->found);
 	free(search);
@@ -53,15 +57,49 @@ static const char *id_of(const json_t *item)
 
 static void inspect_next(struct project_search *search);
 
+/* Returns the successor of the container that was added last, or NULL. */
+static const struct successor *last_successor(const struct project_search *search)
+{
+	const char *id = search->found.containers[search->found.n_containers - 1].id;
+
+	for (size_t i = 0; search->asked->check && i < search->asked->n_successors; i++)
+		if (streq(search->asked->successors[i].id, id))
+			return &search->asked->successors[i];
+	return NULL;
+}
+
+static void on_image(const struct engine_answer *answer, void *userdata)
+{
+	struct project_search *search = userdata;
+	const bool is_gone = answer->status == NOT_FOUND;
+
+	search->request = NULL;
+	if (!is_gone && !take_answer(search, answer))
+		return;
+	findings_compare(search->found.findings, last_successor(search), search->inspected,
+			 is_gone ? NULL : answer->json);
+	inspect_next(search);
+}
+
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct project_search *search = userdata;
+	_cleanup_free_ char *path = NULL;
 
 	if (!take_answer(search, answer))
 		return;
 	labels_add_container(&search->found, &search->devices, answer->json,
 			     json_array_get(search->listed, search->next++));
-	inspect_next(search);
+	if (!last_successor(search)) {
+		inspect_next(search);
+		return;
+	}
+	json_decref(search->inspected);
+	search->inspected = json_deep_copy(answer->json);
+	path = xasprintf("/images/%s/json",
+			 search->found.containers[search->found.n_containers - 1].digest);
+	engine_ask(search->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_image, search,
+		   &search->request);
 }
 
 static void inspect_next(struct project_search *search)
@@ -88,7 +126,7 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 	if (!take_answer(search, answer))
 		return;
 	json_array_foreach (answer->json, i, item) {
-		const enum project_role role = labels_role(item, search->ns);
+		const enum project_role role = labels_role(item, search->asked->ns);
 
 		if (role == PROJECT_MEMBER)
 			json_array_append_new(search->listed, json_deep_copy(item));
@@ -102,6 +140,10 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 			return;
 		}
 	}
+	if (search->asked->check) {
+		search->found.findings = codec_new(&takeover_findings_schema);
+		findings_add_neighbours(search->found.findings, answer->json, search->asked->ns);
+	}
 	inspect_next(search);
 }
 
@@ -114,7 +156,7 @@ static void on_volumes(const struct engine_answer *answer, void *userdata)
 	if (!take_answer(search, answer))
 		return;
 	json_array_foreach (json_object_get(answer->json, "Volumes"), i, item)
-		labels_add_volume(&search->found, &search->devices, item, search->ns);
+		labels_add_volume(&search->found, &search->devices, item, search->asked->ns);
 	engine_ask(search->agentd->engine, "GET", "/containers/json?all=1", NULL, ENGINE_USEC,
 		   on_containers, search, &search->request);
 }
@@ -139,7 +181,7 @@ void project_serve(struct bus_call *call, void *request, void *userdata)
 	search = xmalloc(sizeof(*search));
 	*search = (struct project_search){ .agentd = agentd,
 					   .call = call,
-					   .ns = ns,
+					   .asked = request,
 					   .listed = json_array(),
 					   .found.machine = xstrdup(machine) };
 	LIST_INSERT_HEAD(&agentd->takeovers->searches, search, link);

@@ -1,11 +1,12 @@
 /* Takeover: stops the containers of a Compose project, stage by stage, and starts them again if the
- * deploy fails. The order is on the disk before the first change, until the outcome is carried out.
- */
+ * deploy fails. The order and the restart policies are on the disk before the first change, until
+ * the outcome is carried out. */
 #include "agentd/deploy/takeover.h"
 #include "agentd/agentd.h"
 
 #include <glob.h>
 
+#define KEY_POLICIES "policies" /* in the file, beside the members of the order */
 #define FILE_MAX_BYTES ((size_t)4 << 20)
 #define STOP_USEC (3600 * 1000000ULL) /* the container has a grace period of its own */
 
@@ -32,14 +33,14 @@ static size_t count_of(const struct stopped_project *project)
 }
 
 static struct stopped_project *project_add(struct agentd *agentd,
-					   const struct takeover_order *order)
+					   const struct takeover_order *order, const json_t *policies)
 {
 	struct stopped_project *project = xcalloc(1, sizeof(*project));
 
 	project->agentd = agentd;
 	project->order = codec_copy(&takeover_order_schema, order);
 	project->changes = xcalloc(count_of(project) + 1, sizeof(*project->changes));
-	originals_init(&project->originals, project->order->project);
+	originals_init(&project->originals, project->order->project, policies);
 	map_put(&agentd->takeovers->stopped, order->command.ns, project);
 	return project;
 }
@@ -66,6 +67,40 @@ static void forget(struct stopped_project *project)
 	project_free(map_remove(&project->agentd->takeovers->stopped, project->order->command.ns));
 }
 
+static void save(struct stopped_project *project)
+{
+	_cleanup_free_ char *path = path_of(project->agentd, project->order->command.ns);
+	_cleanup_json_ json_t *json = codec_encode(&takeover_order_schema, project->order);
+	_cleanup_free_ char *text = NULL;
+	int r;
+
+	json_object_set(json, KEY_POLICIES, project->originals.policies);
+	text = json_text(json);
+	r = file_write_atomic(path, text, strlen(text), 0600);
+	project->originals.is_saved = r >= 0;
+	if (r < 0)
+		originals_fail(&project->originals,
+			       xasprintf("cannot write %s: %s", path, strerror(-r)));
+}
+
+/* Returns false if the file is damaged. */
+static bool load(struct agentd *agentd, const char *path)
+{
+	_cleanup_(takeover_order_freep) struct takeover_order *order = NULL;
+	_cleanup_json_ json_t *json = NULL, *older = NULL;
+	_cleanup_free_ char *text = NULL;
+	size_t size = 0;
+
+	if (file_read(path, FILE_MAX_BYTES, &text, &size) < 0 ||
+	    codec_parse(&takeover_order_schema, text, size, CODEC_LENIENT, (void **)&order, NULL) < 0 ||
+	    !order->project)
+		return false;
+	json = json_loadb(text, size, 0, NULL);
+	older = originals_older_policies(order->project);
+	project_add(agentd, order, json_object_get(json, KEY_POLICIES) ?: older);
+	return true;
+}
+
 void takeover_load(struct agentd *agentd)
 {
 	_cleanup_free_ char *pattern = path_of(agentd, "*");
@@ -73,27 +108,19 @@ void takeover_load(struct agentd *agentd)
 
 	agentd->takeovers = xcalloc(1, sizeof(*agentd->takeovers));
 	glob(pattern, 0, NULL, &files);
-	for (size_t i = 0; i < files.gl_pathc; i++) {
-		_cleanup_(takeover_order_freep) struct takeover_order *order = NULL;
-		_cleanup_free_ char *text = NULL;
-		size_t size = 0;
-
-		if (file_read(files.gl_pathv[i], FILE_MAX_BYTES, &text, &size) == 0 &&
-		    codec_parse(&takeover_order_schema, text, size, CODEC_LENIENT, (void **)&order,
-				NULL) == 0 &&
-		    order->project)
-			project_add(agentd, order);
-		else
+	for (size_t i = 0; i < files.gl_pathc; i++)
+		if (!load(agentd, files.gl_pathv[i]))
 			log_error("cannot read %s: it is damaged; if that namespace has no "
 				  "services, start its Compose project again",
 				  files.gl_pathv[i]);
-	}
 }
 
 void takeover_free_all(struct takeovers *takeovers)
 {
-	if (takeovers)
-		map_clear(&takeovers->stopped, project_free);
+	if (!takeovers)
+		return;
+	map_clear(&takeovers->stopped, project_free);
+	strays_clear(&takeovers->strays);
 	free(takeovers);
 }
 
@@ -111,22 +138,29 @@ static void on_changed(const struct engine_answer *answer, void *userdata)
 	advance(project);
 }
 
-static void send_due(struct stopped_project *project)
+static void send_requests(struct stopped_project *project)
 {
 	for (struct original_request next; originals_next(&project->originals, &next);) {
 		struct original_change *change = &project->changes[next.index];
 		_cleanup_free_ char *id =
 			http_escape(project->order->project->containers[next.index].id, "");
 		_cleanup_free_ char *path = xasprintf("/containers/%s/%s", id, next.action);
-		_cleanup_json_ json_t *body =
-			next.policy ? json_pack("{s:{s:s}}", "RestartPolicy", "Name", next.policy)
-				    : NULL;
+		_cleanup_json_ json_t *body = next.body;
 
 		change->project = project;
-		engine_ask(project->agentd->engine, "POST", path, body,
+		engine_ask(project->agentd->engine, next.method, path, body,
 			   streq(next.action, "stop") ? STOP_USEC : ENGINE_USEC, on_changed, change,
 			   &change->request);
 	}
+}
+
+static void send_due(struct stopped_project *project)
+{
+	send_requests(project);
+	if (!originals_need_saving(&project->originals))
+		return;
+	save(project);
+	send_requests(project);
 }
 
 /* Frees the project when all containers run again. */
@@ -200,16 +234,7 @@ void takeover_serve(struct bus_call *call, void *request, void *userdata)
 	const struct takeover_order *order = request;
 	const char *ns = order->command.ns;
 	struct stopped_project *project = map_get(&agentd->takeovers->stopped, ns);
-	_cleanup_free_ char *path = path_of(agentd, ns),
-			    *text = codec_print(&takeover_order_schema, order);
-	const int r =
-		!project && order->project ? file_write_atomic(path, text, strlen(text), 0600) : 0;
 
-	if (r < 0) {
-		bus_call_failf(call, FAILURE_FAILED, failure_write_hint(r), "cannot write %s: %s",
-			       path, strerror(-r));
-		return;
-	}
 	if (project &&
 	    !originals_accept(&project->originals, project->order->command.deploy, order)) {
 		bus_call_failf(call, FAILURE_REFUSED, NEXT_REPEAT,
@@ -219,7 +244,7 @@ void takeover_serve(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	if (order->project)
-		stop(project ?: project_add(agentd, order), order->check);
+		stop(project ?: project_add(agentd, order, NULL), order->check);
 	else if (project && !project->originals.returns)
 		begin_return(project);
 	answer_step(call, map_get(&agentd->takeovers->stopped, ns), !order->project);

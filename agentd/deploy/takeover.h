@@ -6,7 +6,13 @@
 #include "agentd/deploy/deploy.h"
 #include "lib/model/namespace/takeover.h"
 
+struct strays {
+	struct map projects; /* ns → struct taken_project */
+	struct engine_request *request;
+	uint64_t next_usec; /* of the next list of containers; boot-time clock */
+};
 struct takeovers {
+	struct strays strays;
 	struct map stopped; /* ns → struct stopped_project */
 	LIST_HEAD(, project_search) searches;
 };
@@ -28,9 +34,18 @@ void labels_add_volume(struct takeover *found, struct pairs *devices, const json
 void labels_add_container(struct takeover *found, const struct pairs *devices, const json_t *json,
 			  const json_t *item);
 
+/* --- findings.c (pure decision) */
+
+/* Takes the inspections of the original and of its image, which is NULL if the engine lacks it. */
+void findings_compare(struct takeover_findings *findings, const struct successor *successor,
+		      const json_t *container, const json_t *image);
+/* Adds those in the engine's list of containers that share a network with the project, or publish
+ * a port. */
+void findings_add_neighbours(struct takeover_findings *findings, const json_t *all, const char *ns);
+
 /* --- originals.c (pure decision) */
 
-enum original_step { ORIGINAL_POLICY, ORIGINAL_PROCESS, ORIGINAL_END };
+enum original_step { ORIGINAL_INSPECTION, ORIGINAL_POLICY, ORIGINAL_PROCESS, ORIGINAL_END };
 struct original_progress {
 	enum original_step step; /* the next one */
 	bool is_waiting;	 /* for the engine's answer */
@@ -39,6 +54,8 @@ struct original_progress {
 struct originals {
 	const struct takeover *project;
 	struct original_progress *progress; /* one for each container */
+	json_t *policies; /* container id → its RestartPolicy before the takeover */
+	bool is_saved;	 /* the policies are on the disk; nothing is changed before that */
 	bool checks;	 /* they are stopped once more, which must change nothing */
 	bool returns;	 /* the containers are being started again */
 	bool has_failed; /* in the current pass */
@@ -46,11 +63,18 @@ struct originals {
 };
 struct original_request {
 	size_t index;	    /* of the container */
-	const char *action; /* the last part of the engine's path */
-	const char *policy; /* the restart policy to set, or NULL */
+	const char *method, *action; /* the action is the last part of the engine's path */
+	json_t *body;		     /* owned by the caller; may be NULL */
 };
-/* Borrows the project. */
-void originals_init(struct originals *originals, const struct takeover *project);
+/* Borrows the project. `policies` are those that were saved, or NULL if they must be read. */
+void originals_init(struct originals *originals, const struct takeover *project,
+		    const json_t *policies);
+/* Returns the policies that an older agentd has changed, and has not saved. The caller owns them. */
+json_t *originals_older_policies(const struct takeover *project);
+/* Whether the caller must save the policies now, and then set `is_saved` or call originals_fail(). */
+bool originals_need_saving(const struct originals *originals);
+/* Takes ownership of `error`. */
+void originals_fail(struct originals *originals, char *error);
 void originals_clear(struct originals *originals);
 /* Takes a request that the caller must send now. Returns false if none is due. */
 bool originals_next(struct originals *originals, struct original_request *ret);
@@ -69,12 +93,22 @@ enum step_state originals_state(const struct originals *originals, bool returns)
 /* Whether an order may be executed while the takeover by deploy `stopper` is not settled. */
 bool originals_accept(const struct originals *originals, const char *stopper,
 		      const struct takeover_order *order);
+/* Whether the head shows that its services have come from a takeover. */
+bool originals_were_replaced(const struct head *head);
 
 /* --- project.c */
 
 /* Serves agentd.project; `userdata` is the struct agentd. */
 void project_serve(struct bus_call *call, void *request, void *userdata);
 void project_cancel_all(struct takeovers *takeovers);
+
+/* --- strays.c */
+
+/* Takes each new head of a namespace; `head` is NULL if it has been deleted. */
+void strays_take_head(struct agentd *agentd, const char *ns, const struct head *head);
+void strays_poll(struct agentd *agentd);
+void strays_check(const struct agentd *agentd, struct problem_list *list);
+void strays_clear(struct strays *strays);
 
 /* --- takeover.c */
 

@@ -271,6 +271,14 @@ static void follow_live_restore(struct engine *engine, const json_t *info)
 			      &engine->reloads);
 }
 
+static bool is_in_swarm(const json_t *info)
+{
+	const char *state =
+		json_string_value(json_object_get(json_object_get(info, "Swarm"), "LocalNodeState"));
+
+	return state && *state && !streq(state, "inactive");
+}
+
 static void on_info(const struct engine_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
@@ -293,6 +301,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
 	engine->apparmor = lists(json_object_get(answer->json, "SecurityOptions"), "name=apparmor");
 	follow_live_restore(engine, answer->json);
+	engine->in_swarm = is_in_swarm(answer->json);
 	engine->containerd = has_containerd_store(answer->json);
 	strv_free(steal(engine->unenforced));
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
@@ -384,5 +393,7 @@ json_t *engine_status(const struct engine *engine)
 		json_object_set_new(status, "version", json_utf8(engine->version));
 	if (engine->stops_containers)
 		json_object_set_new(status, "live_restore", json_false());
+	if (engine->in_swarm)
+		json_object_set_new(status, "swarm", json_true());
 	return status;
 }

@@ -77,9 +77,13 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 	enum image_store store = engine->containerd ? STORE_CONTAINERD : STORE_DOCKER;
 	_cleanup_(image_seen_freep) struct image_seen *seen = NULL;
 
+	if (engine->podman)
+		store = STORE_PODMAN;
 	if (engine_ok(answer) && json_is_string(json_object_get(answer->json, "Id")))
-		seen = image_read(answer->json, lookup->name,
-				  engine->podman ? STORE_PODMAN : store);
+		seen = image_read(answer->json, lookup->name, store);
+	if (seen && lookup->ns)
+		seen->local_build =
+			image_read_is_local_build(answer->json, seen, store, lookup->ns);
 	if (!seen && answer->status != 404) {
 		image_seen_free(steal(lookup->seen));
 		finish(lookup, answer);

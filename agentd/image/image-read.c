@@ -4,10 +4,14 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "lib/model/manifest/compose-name.h"
+
 /* The description of any image must fit into a probe. */
 #define VOLUMES_MAX 16
 #define VOLUME_PATH_MAX 256
 #define OWNERS_MAX 32
+#define LOCALHOST "localhost/"
+#define NAMING_MS 3000 /* the engine adds a name within this time after the request */
 
 static const char *text_at(const json_t *object, const char *key)
 {
@@ -144,8 +148,11 @@ static char **read_owners(const json_t *image)
 		const char *name = NULL;
 
 		for (size_t j = 0; (name = json_string_value(json_array_get(names, j))); j++) {
-			_cleanup_free_ char *ns = image_builder(name);
+			_cleanup_free_ char *ns = NULL;
 
+			if (image_is_kept_name(name))
+				continue;
+			ns = image_builder(name);
 			if (!ns && !is_local_digest(name))
 				return NULL;
 			if (ns && strv_count(owners) < OWNERS_MAX)
@@ -156,6 +163,49 @@ static char **read_owners(const json_t *image)
 		strv_push(&owners, xstrdup(IMAGE_OWNER_UNKNOWN));
 	return steal(owners);
 }
+
+/* --- agentd's own name
+ *
+ * The engine has one time for all names of an image, by which placerd orders builds. The own name
+ * must not make a build look new, so it ends with `.EARLIER.NOW`: that time before the name was
+ * given, and the moment of the request, both in milliseconds. */
+
+static const char *find_own_name(const json_t *image)
+{
+	const json_t *tags = json_object_get(image, "RepoTags");
+	const char *tag = NULL;
+
+	for (size_t i = 0; (tag = json_string_value(json_array_get(tags, i))); i++)
+		if (image_is_kept_name(tag))
+			break;
+	return tag;
+}
+
+static int64_t read_tagged_ms(const json_t *image)
+{
+	const int64_t last_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
+	_cleanup_(strv_freep) char **parts = strv_split(find_own_name(image) ?: "", ".");
+	int64_t earlier_ms = 0, given_ms = 0;
+
+	if (strv_count(parts) == 3 && int_parse(parts[1], 0, INT64_MAX, &earlier_ms) == 0 &&
+	    int_parse(parts[2], 0, INT64_MAX, &given_ms) == 0 && last_ms - NAMING_MS <= given_ms)
+		return earlier_ms;
+	return last_ms;
+}
+
+char *image_read_new_own_name(const json_t *image, int64_t now_ms)
+{
+	const char *id = text_at(image, "Id");
+	_cleanup_free_ char *name = NULL;
+
+	if (!id || !layers_digest_valid(id) || find_own_name(image))
+		return NULL;
+	name = old_own_name(id);
+	return xasprintf("%s.%lld.%lld", name, (long long)MAX2(read_tagged_ms(image), (int64_t)0),
+			 (long long)now_ms);
+}
+
+/* --- the description */
 
 struct image_seen *image_read(const json_t *image, const char *name, enum image_store store)
 {
@@ -168,7 +218,7 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 	seen->digest = xstrdup(text_at(image, "Id"));
 	seen->arch = xstrdup(arch_name(text_at(image, "Architecture")));
 	seen->built_ms = time_ms(text_at(image, "Created"));
-	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
+	seen->tagged_ms = read_tagged_ms(image);
 	seen->bytes = MAX2(json_integer_value(json_object_get(image, "Size")), 0);
 	seen->content = content_of(image, seen);
 	/* A tag shows the owner itself, except that Podman also finds an image by a short name. */
@@ -181,11 +231,55 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 			strv_push(&seen->volumes, xstrdup(json_object_iter_key(at)));
 	for (size_t i = 0; i < MIN2(json_array_size(digests), IMAGE_REFERENCES_MAX); i++) {
 		reference = json_string_value(json_array_get(digests, i));
-		if (reference && strstr(reference, "@sha256:"))
+		if (reference && strstr(reference, "@sha256:") && !image_is_kept_name(reference))
 			strv_push(&seen->references, xstrdup(reference));
 	}
 	reference = image_read_reference(seen, name, NULL);
 	if (reference && is_from_registry(image, store, reference, seen))
 		seen->reference = xstrdup(reference);
 	return seen;
+}
+
+/* --- builds of Compose */
+
+/* Compose 2 labels its builds. Without `image`, every Compose names them PROJECT-SERVICE or
+ * PROJECT_SERVICE. */
+static bool shows_project(const json_t *image, const char *ns)
+{
+	const json_t *labels = json_object_get(json_object_get(image, "Config"), "Labels");
+	const json_t *tags = json_object_get(image, "RepoTags");
+	const char *project = text_at(labels, "com.docker.compose.project"), *tag = NULL;
+	_cleanup_free_ char *labelled = project ? name_from_compose(project) : NULL;
+	_cleanup_free_ char *prefix = xasprintf("%s-", ns);
+	bool shows = streq(labelled, ns);
+
+	for (size_t i = 0; !shows && (tag = json_string_value(json_array_get(tags, i))); i++) {
+		const char *path = str_starts(tag, LOCALHOST) ? tag + strlen(LOCALHOST) : tag;
+		_cleanup_free_ char *repository = xstrndup(path, strcspn(path, ":"));
+		_cleanup_free_ char *name = name_from_compose(repository);
+
+		shows = !strchr(path, '/') && str_starts(name, prefix);
+	}
+	return shows;
+}
+
+/* An image that was imported has neither of these signs. */
+static bool is_from_dockerfile(const json_t *image)
+{
+	return is_set(json_object_get(image, "Parent")) ||
+	       str_starts(text_at(image, "Comment") ?: "", "buildkit.");
+}
+
+/* containerd's store and Podman do not show whether they have pulled an image that has only one
+ * architecture. Before Docker 28, containerd's store has a `reference` for its own builds too. */
+bool image_read_is_local_build(const json_t *image, const struct image_seen *seen,
+			       enum image_store store, const char *ns)
+{
+	bool may_be_pulled = false;
+
+	if (seen->reference && (store != STORE_CONTAINERD || json_object_get(image, "Manifests")))
+		return false;
+	for (char **at = seen->references; at && *at; at++)
+		may_be_pulled |= !is_local_digest(*at);
+	return shows_project(image, ns) || (!may_be_pulled && is_from_dockerfile(image));
 }

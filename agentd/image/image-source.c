@@ -60,14 +60,14 @@ static void export_free(void *p)
 /* The archive is temporary, so a spare's archive need not leave a tenth of the disk. */
 static struct export *export_new(struct exports *exports, const struct image_offer *offer)
 {
+	const char *local = image_ids_local(&exports->agentd->image_ids, NULL, offer->digest);
 	struct export *e = xcalloc(1, sizeof(*e));
 
 	e->exports = exports;
 	e->id = xstrdup(offer->digest);
 	if (offer->built)
-		old_images_note_needed(exports->agentd->old_images,
-				       image_ids_local(&exports->agentd->image_ids, NULL, e->id),
-				       offer->built, true);
+		old_images_note_needed(exports->agentd->old_images, local, offer->built, true);
+	old_images_keep(exports->agentd->old_images, local);
 	e->image =
 		image_export_new(exports->agentd, e->id,
 				 offer->claim == CLAIM_RECOVERY ? CLAIM_RECOVERY : CLAIM_ORDINARY);

@@ -12,6 +12,7 @@
 #define ENDED_JOB_USEC (3600 * 1000000ULL)
 #define PULL_NOISE_BYTES (16LL << 20) /* what others may write while a pull brings nothing */
 #define UNPACKED_FACTOR 4 /* the room that a pull takes, as a multiple of its download */
+#define ROOM_RETRIES_MAX 3
 
 /* A job that fetches one image for one deploy; a repeated request returns the job's progress.
  * Services that use the same image may have different `pull` settings. */
@@ -33,7 +34,8 @@ struct image_job {
 	enum room_claim claim;
 	struct timer *room;   /* watches the disk during a pull, or waits for room */
 	int64_t room_before;  /* when the pull began */
-	int64_t lacked_bytes; /* what the first attempt has lacked; 0: it has not */
+	int64_t lacked_bytes; /* what the last attempt has lacked; 0: none has */
+	int room_retries;
 	uint64_t room_pass;   /* see old_images_make_room() */
 	char *warning;	      /* as in struct agent_prepared */
 	enum prepared_state state;
@@ -377,6 +379,8 @@ static void note_arrival(struct image_job *job, const struct image_seen *seen)
 		stored_mark(agentd, NULL, seen->digest);
 	if (job->claim == CLAIM_SPARE)
 		old_images_note_committed(agentd->old_images, seen->digest);
+	else if (job->deploy)
+		old_images_keep(agentd->old_images, seen->digest);
 }
 
 static char *warn_of_room(const struct agentd *agentd)
@@ -468,12 +472,17 @@ static void await_room(void *userdata)
 	}
 }
 
-/* Returns true if the job is tried once more, after old images have been deleted for `bytes`. */
+/* Returns true if the job is tried once more, after old images have been deleted for `bytes`. That
+ * is an estimate, so further attempts ask for more while the machine has old images. */
 static bool retries_with_room(struct image_job *job, int64_t bytes)
 {
-	if (job->lacked_bytes || !bytes)
+	const struct old_totals *old = old_images_totals(job->images->agentd->old_images);
+
+	if (!bytes || job->room_retries >= (old->count ? ROOM_RETRIES_MAX : 1))
 		return false;
-	job->lacked_bytes = bytes;
+	job->room_retries++;
+	job->room_pass = 0;
+	job->lacked_bytes = MAX2(bytes, UNPACKED_FACTOR * job->lacked_bytes);
 	arm_room(job, await_room);
 	return true;
 }

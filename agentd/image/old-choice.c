@@ -1,7 +1,9 @@
-/* Chooses the old images, and those of them that exceed their budget (pure decision). */
+/* Chooses the old images, those of them that exceed their budget, and the images that have agentd's
+ * own name (pure decision). */
 #include "agentd/image/old-images.h"
 
 #include "lib/model/rules/image-needs.h"
+#include "lib/model/namespace/image.h"
 
 #define PERCENT 100
 
@@ -43,12 +45,17 @@ static bool is_among(const struct stored_image *image, char *const *names)
 	return false;
 }
 
+static bool awaits_deploy(const struct old_input *input, const struct stored_image *image)
+{
+	return image->idle_s != USAGE_UNKNOWN && image->idle_s < input->wait_s &&
+	       !map_get(input->committed, image->id);
+}
+
 /* Whether `image prune --keep 1` deletes the image. */
 static bool is_prunable(const struct old_input *input, const struct stored_image *image)
 {
-	const bool waits = image->idle_s < input->wait_s && !map_get(input->committed, image->id);
-
-	return old_is_candidate(image) && !waits && !is_among(image, input->needs->current);
+	return old_is_candidate(image) && !awaits_deploy(input, image) &&
+	       !is_among(image, input->needs->current);
 }
 
 static int last_used_first(const void *a, const void *b)
@@ -135,4 +142,43 @@ struct old_choice old_choose(const struct old_input *input)
 		qsort(choice.items, totals->count, sizeof(*choice.items), last_used_first);
 	apply_budget(input, &bases, &choice);
 	return choice;
+}
+
+/* --- agentd's own name */
+
+char *old_own_name(const char *id)
+{
+	return xasprintf(IMAGE_KEPT ":%.*s", IMAGE_BUILT_DIGITS, id + strlen("sha256:"));
+}
+
+const char *old_own_name_of(const struct stored_image *image)
+{
+	for (char **tag = image->tags; tag && *tag; tag++)
+		if (str_starts(*tag, IMAGE_KEPT ":"))
+			return *tag;
+	return NULL;
+}
+
+bool old_may_need_step(const struct stored_image *image)
+{
+	return old_own_name_of(image) ? !image->used : image->idle_s != USAGE_UNKNOWN;
+}
+
+/* A tag does not count, because it may mean a build that no revision has run. */
+static bool has_id_among(const struct stored_image *image, char *const *names)
+{
+	for (; names && *names; names++)
+		if (image_is_id(*names) && image_has_name(image, *names))
+			return true;
+	return false;
+}
+
+enum name_step old_name_step(const struct old_input *input, const struct stored_image *image)
+{
+	const bool needed = has_id_among(image, input->needs->current) ||
+			    has_id_among(image, input->needs->earlier);
+
+	if (!old_own_name_of(image))
+		return needed ? NAME_GIVE : NAME_STAYS;
+	return needed || awaits_deploy(input, image) ? NAME_STAYS : NAME_RELEASE;
 }

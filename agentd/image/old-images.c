@@ -2,7 +2,8 @@
  * less than a tenth of the disk would be free.
  *
  * A pass lists the images, asks placerd which ones the cluster needs, and deletes the others one by
- * one, oldest first. Without placerd's answer it deletes nothing. */
+ * one, oldest first. It also leaves agentd's own name on exactly the needed ones. Without placerd's
+ * answer it changes nothing. */
 #include "agentd/agentd.h"
 #include "lib/model/rules/image-needs.h"
 
@@ -22,6 +23,7 @@ struct old_images {
 	struct image_budget budget;
 	struct map committed; /* as in struct old_input */
 	struct old_totals totals;
+	struct own_names *names;
 	uint64_t next_usec, rest_usec; /* boot-time clock: the next pass, and the earliest one */
 	uint64_t brought_usec;	       /* the first arrival since the budget was applied; 0: none */
 	int64_t wanted_bytes;	       /* to be freed in addition to a tenth of the disk */
@@ -101,14 +103,17 @@ static void on_deleted(const struct failure *failure, _unused_ struct stored_ima
 {
 	struct old_images *old = userdata;
 	const struct old_image *item = &old->choice.items[old->n_untried];
+	char *const *tag = item->image->tags;
 
 	old->survey = NULL;
+	while (tag && *tag && image_is_kept_name(*tag))
+		tag++;
 	if (failure)
 		log_failure(failure);
+	else if (tag && *tag)
+		log_notice("old image %s deleted: %s", item->image->id, *tag);
 	else
-		log_notice("old image %s deleted%s%s", item->image->id,
-			   item->image->tags ? ": " : "",
-			   item->image->tags ? item->image->tags[0] : "");
+		log_notice("old image %s deleted", item->image->id);
 	old->totals.count--;
 	old->totals.bytes -= item->own_bytes;
 	delete_next(old);
@@ -134,15 +139,36 @@ static void delete_next(struct old_images *old)
 					on_deleted, old);
 }
 
-/* `usage` is NULL if the engine was not asked for the shared layers, or has not answered. */
-static void choose(struct old_images *old, const json_t *usage)
+static struct old_input input_of(const struct old_images *old, const json_t *usage)
 {
-	struct old_input input = { .list = &old->list,
+	return (struct old_input){ .list = &old->list,
 				   .needs = old->needs,
 				   .committed = &old->committed,
 				   .usage = usage,
 				   .wait_s = image_wait_s(),
 				   .budget_bytes = INT64_MAX };
+}
+
+static void renew_names(struct old_images *old)
+{
+	const struct old_input input = input_of(old, NULL);
+	const struct agentd *agentd = old->agentd;
+
+	for (size_t i = 0; i < old->list.n_images; i++) {
+		const struct stored_image *image = &old->list.images[i];
+		const enum name_step step = old_name_step(&input, image);
+
+		if (step == NAME_GIVE)
+			own_names_give(old->names, image->id);
+		else if (step == NAME_RELEASE && !agentd->uses_image(agentd->images, image))
+			own_names_release(old->names, old_own_name_of(image));
+	}
+}
+
+/* `usage` is NULL if the engine was not asked for the shared layers, or has not answered. */
+static void choose(struct old_images *old, const json_t *usage)
+{
+	struct old_input input = input_of(old, usage);
 	struct disk disk = { 0 };
 
 	if (read_disk(old, &disk) || old->budget.percent < 0)
@@ -196,6 +222,7 @@ static void on_needs(const struct failure *failure, void *needs, void *userdata)
 		return;
 	}
 	old->needs = codec_copy(&image_needs_schema, needs);
+	renew_names(old);
 	choose(old, NULL);
 	if (!old->totals.count)
 		delete_all(old);
@@ -205,7 +232,7 @@ static void on_needs(const struct failure *failure, void *needs, void *userdata)
 		engine_ask_usage(old->agentd->engine, on_usage, old, &old->measuring);
 }
 
-/* Forgets the images that are gone. Returns whether one of the others may be old. */
+/* Forgets the images that are gone. Returns whether the pass has to ask for the needs. */
 static bool take_list(struct old_images *old)
 {
 	struct map committed = MAP_INIT;
@@ -214,7 +241,7 @@ static bool take_list(struct old_images *old)
 	for (size_t i = 0; i < old->list.n_images; i++) {
 		const struct stored_image *image = &old->list.images[i];
 
-		any |= old_is_candidate(image);
+		any |= old_is_candidate(image) || old_may_need_step(image);
 		if (map_get(&old->committed, image->id))
 			map_put(&committed, image->id, old);
 	}
@@ -279,6 +306,7 @@ void old_images_poll(struct old_images *old)
 {
 	const bool was_short = old->was_short;
 
+	own_names_poll(old->names);
 	if (old->ended < old->begun || !old->agentd->engine->up || !old->agentd->adopted)
 		return;
 	old->was_short = is_short(old, 0);
@@ -313,7 +341,14 @@ void old_images_note_needed(struct old_images *old, const char *id, const char *
 
 void old_images_note_committed(struct old_images *old, const char *id)
 {
-	map_put(&old->committed, id, old);
+	if (!map_put(&old->committed, id, old))
+		own_names_give(old->names, id);
+}
+
+void old_images_keep(struct old_images *old, const char *id)
+{
+	if (old)
+		own_names_give(old->names, id);
 }
 
 void old_images_recount(struct old_images *old)
@@ -348,6 +383,7 @@ struct old_images *old_images_new(struct agentd *agentd)
 	struct old_images *old = xcalloc(1, sizeof(*old));
 
 	old->agentd = agentd;
+	old->names = own_names_new(agentd->engine);
 	/* Only --restore-filter gets here with an invalid value. */
 	if (image_budget_parse(agentd->config->image_budget, &old->budget) < 0)
 		old->budget.off = true;
@@ -359,6 +395,7 @@ void old_images_free(struct old_images *old)
 	if (!old)
 		return;
 	clear_pass(old);
+	own_names_free(old->names);
 	map_clear(&old->committed, NULL);
 	free(old);
 }

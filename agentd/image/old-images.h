@@ -9,6 +9,7 @@
 #define ROOM_POLL_USEC 50000ULL /* between the calls of old_images_make_room() */
 
 struct agentd;
+struct engine;
 
 /* --- old-choice.c (pure decision) */
 
@@ -49,6 +50,27 @@ bool old_is_candidate(const struct stored_image *image);
 /* The caller frees `items`. */
 struct old_choice old_choose(const struct old_input *input);
 
+/* Returns the beginning of agentd's own name for the image with this id. The caller frees it. */
+char *old_own_name(const char *id);
+/* Returns the name in IMAGE_KEPT that the image has (borrowed), or NULL. */
+const char *old_own_name_of(const struct stored_image *image);
+/* Whether old_name_step() may have a step for an image that Ployz has used. */
+bool old_may_need_step(const struct stored_image *image);
+enum name_step { NAME_STAYS, NAME_GIVE, NAME_RELEASE };
+enum name_step old_name_step(const struct old_input *input, const struct stored_image *image);
+
+/* --- own-names.c: changes the names in the background, and logs its errors */
+
+struct own_names;
+struct own_names *own_names_new(struct engine *engine);
+void own_names_free(struct own_names *names);
+/* Continues after the engine was down. */
+void own_names_poll(struct own_names *names);
+/* Does nothing if the engine lacks the image. */
+void own_names_give(struct own_names *names, const char *id);
+/* Never deletes the image. A waiting request to give the name takes precedence. */
+void own_names_release(struct own_names *names, const char *name);
+
 /* --- old-images.c: deletes them */
 
 struct old_images;
@@ -56,9 +78,12 @@ struct old_images *old_images_new(struct agentd *agentd);
 void old_images_free(struct old_images *old);
 /* Call it once a second. */
 void old_images_poll(struct old_images *old);
-/* These take the engine's id. The first one also marks the image. */
+/* These take the engine's id. The first one also marks the image; the others give it agentd's own
+ * name, until a pass finds that nothing needs it. */
 void old_images_note_needed(struct old_images *old, const char *id, const char *name, bool brought);
 void old_images_note_committed(struct old_images *old, const char *id);
+/* Gives the image its own name now. `old` may be NULL. */
+void old_images_keep(struct old_images *old, const char *id);
 /* Has the totals renewed soon. */
 void old_images_recount(struct old_images *old);
 /* Returns the totals of the last count (borrowed). `count` and `bytes` are 0 without a budget. */

@@ -1,8 +1,20 @@
 /* Answers agentd.image.list and agentd.image.remove. */
 #include "agentd/agentd.h"
 
+/* agentd's own name would tell an operator only the id. */
+static void drop_own_names(struct stored_image *image)
+{
+	_cleanup_(strv_freep) char **tags = steal(image->tags);
+
+	for (char **tag = tags; tag && *tag; tag++)
+		if (!image_is_kept_name(*tag))
+			strv_push(&image->tags, xstrdup(*tag));
+}
+
 static void on_listed(const struct failure *failure, struct stored_images *list, void *call)
 {
+	for (size_t i = 0; list && i < list->n_images; i++)
+		drop_own_names(&list->images[i]);
 	if (failure)
 		bus_call_fail(call, failure);
 	else

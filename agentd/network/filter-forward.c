@@ -5,13 +5,18 @@
  * drop. Two accept rules therefore go into DOCKER-USER, the chain of iptables' table `filter` that
  * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
  * DROP. With its nftables back end, Docker drops in a table of its own, which gets the same rules.
- * The tables of filter-rules.c have already enforced isolation at that point. */
+ * The tables of filter-rules.c have already enforced isolation at that point.
+ *
+ * Docker 28 also drops packets for a container before they are routed, unless its network trusts
+ * their link. A network in use cannot get that option, so that chain gets a rule too. */
 #include "agentd/network/network.h"
 #include "lib/base/nftables.h"
 
 /* Each is a table of the family `ip`, and a chain in it. */
-static const char *const chains[] = { "filter DOCKER-USER", "filter FORWARD",
-				      "docker-bridges filter-FORWARD", NULL };
+#define CHAIN_USER "filter DOCKER-USER"
+#define CHAIN_NATIVE "docker-bridges filter-FORWARD"
+static const char *const chains[] = { CHAIN_USER, "filter FORWARD", CHAIN_NATIVE, "raw PREROUTING",
+				      "docker-bridges raw-PREROUTING", NULL };
 
 bool forward_is_chain(const char *table, const char *chain)
 {
@@ -42,17 +47,18 @@ static const json_t *find_rule(const json_t *list, const char *comment)
 	return NULL;
 }
 
-/* The rule uses only features that iptables can parse. */
+/* `to` is a link or a subnet. The rule uses only features that iptables can parse. */
 static void add_rule(struct strbuf *commands, const json_t *list, const char *chain,
 		     const char *from, const char *to)
 {
 	_cleanup_free_ char *comment = comment_of(from, to);
+	_cleanup_free_ char *target =
+		strchr(to, '/') ? xasprintf("ip daddr %s", to) : xasprintf("oifname \"%s\"", to);
 
 	if (!find_rule(list, comment))
 		strbuf_printf(commands,
-			      "insert rule ip %s iifname \"%s\" oifname \"%s\" counter "
-			      "accept comment \"%s\"\n",
-			      chain, from, to, comment);
+			      "insert rule ip %s iifname \"%s\" %s counter accept comment \"%s\"\n",
+			      chain, from, target, comment);
 }
 
 static void delete_rule(struct strbuf *commands, const json_t *list, const char *chain,
@@ -66,15 +72,19 @@ static void delete_rule(struct strbuf *commands, const json_t *list, const char 
 			      (long long)json_integer_value(json_object_get(rule, "handle")));
 }
 
-char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
+char *forward_commands(const json_t *list, const char *chain, const struct forward_links *links,
 		       bool permit)
 {
 	struct strbuf commands = STRBUF_INIT;
 	void (*change)(struct strbuf *, const json_t *, const char *, const char *, const char *) =
 		permit ? add_rule : delete_rule;
 
-	change(&commands, list, chain, bridge, mesh);
-	change(&commands, list, chain, mesh, bridge);
+	if (!strstr(chain, "PREROUTING")) {
+		change(&commands, list, chain, links->bridge, links->mesh);
+		change(&commands, list, chain, links->mesh, links->bridge);
+	} else if (links->subnet) {
+		change(&commands, list, chain, links->mesh, links->subnet);
+	}
 	return commands.size ? strbuf_steal(&commands) : NULL;
 }
 
@@ -90,17 +100,16 @@ static json_t *list_chain(struct nft_ctx *nft, const char *chain)
 		       : NULL;
 }
 
-static int change(struct nft_ctx *nft, const char *chain, const json_t *list, const char *bridge,
-		  const char *mesh, bool permit)
+static int change(struct nft_ctx *nft, const char *chain, const json_t *list, const struct forward_links *links, bool permit)
 {
-	_cleanup_free_ char *commands = forward_commands(list, chain, bridge, mesh, permit);
+	_cleanup_free_ char *commands = forward_commands(list, chain, links, permit);
 
 	if (!commands)
 		return 0;
 	if (nft_run_cmd_from_buffer(nft, commands) == 0) {
 		if (permit)
 			log_info("added rules that accept packets between %s and %s to chain ip %s",
-				 bridge, mesh, chain);
+				 links->bridge, links->mesh, chain);
 		return 0;
 	}
 	log_warning("cannot change chain ip %s: %s; retrying in 1 s", chain,
@@ -108,7 +117,7 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 	return -EIO;
 }
 
-int forward_set(const char *bridge, const char *mesh, bool permit)
+int forward_set(const struct forward_links *links, bool permit)
 {
 	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
 	bool added = false;
@@ -123,8 +132,16 @@ int forward_set(const char *bridge, const char *mesh, bool permit)
 
 		if (!list)
 			continue;
-		r = change(nft, *chain, list, bridge, mesh, permit);
+		r = change(nft, *chain, list, links, permit);
 		added = permit;
 	}
 	return r;
+}
+
+bool forward_reaches_engine(void)
+{
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
+
+	return nft_run_cmd_from_buffer(nft, "list chain ip " CHAIN_USER) == 0 ||
+	       nft_run_cmd_from_buffer(nft, "list chain ip " CHAIN_NATIVE) == 0;
 }

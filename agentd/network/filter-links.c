@@ -290,6 +290,14 @@ void filter_links_each(const struct filter_links *links,
 	}
 }
 
+bool filter_links_has(const struct filter_links *links, const char *mac)
+{
+	for (struct map_item *i = NULL; (i = map_next(&links->ports, i));)
+		if (streq(((const struct link_port *)i->value)->mac, mac))
+			return true;
+	return false;
+}
+
 const char *filter_links_bridge(const struct filter_links *links)
 {
 	return links->bridge.index ? links->bridge.mac : NULL;

@@ -223,13 +223,19 @@ static void add_routes(const struct agentd_config *config, struct gathered *all)
 
 /* --- ports of the bridge */
 
+static void add_chosen_macs(struct gathered *all, const struct pairs *macs)
+{
+	for (size_t i = 0; i < macs->count; i++)
+		map_put(&all->macs, macs->items[i].value, macs->items[i].key);
+}
+
 static void add_link(int index, const char *mac, void *userdata)
 {
 	struct gathered *all = userdata;
 	const char *address = map_get(&all->macs, mac);
 
 	if (address)
-		*array_add(all->links, all->n_links) = (struct filter_link){ index, address };
+		*array_add(all->links, all->n_links) = (struct filter_link){ index, address, mac };
 }
 
 /* --- networks */
@@ -290,6 +296,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	find_internal(agentd, &all);
 	add_configured(config, &all);
 	add_routes(config, &all);
+	add_chosen_macs(&all, &agentd->network.macs);
 	if (links)
 		filter_links_each(links, add_link, &all);
 	model.containers = all.containers;

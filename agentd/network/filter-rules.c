@@ -338,7 +338,7 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 	for (size_t i = 0; i < model->n_links; i++) {
 		const struct filter_link *link = &model->links[i];
 		const struct filter_container *container = container_at(model, link->address);
-		_cleanup_free_ char *mac = address_mac(link->address);
+		_cleanup_free_ char *mac = link->mac ? xstrdup(link->mac) : address_mac(link->address);
 
 		if (!container)
 			continue;
@@ -369,7 +369,7 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 static void put_bridge(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	_cleanup_free_ char *ours = address_mac(model->address);
-	_cleanup_free_ char *port = trial_link_name(model->address, true);
+	_cleanup_free_ char *port = trial_link_name(model->address, TRIAL_BRIDGED);
 
 	ours[strlen(ours) - 1] = '0';
 	put_if_replaced(rules);

@@ -33,6 +33,8 @@ static struct filter_entry *entry_of_head(const struct head *head)
 	entry->sources = head_sources(head);
 	entry->tls = head_has_tls(head);
 	for (size_t i = 0; i < head->n_routes; i++)
+		entry->http |= head->routes[i].host != NULL;
+	for (size_t i = 0; i < head->n_routes; i++)
 		if (head->routes[i].listen > 0 && head->routes[i].listen <= UINT16_MAX)
 			*array_add(entry->listens, entry->n_listens) = head->routes[i].listen;
 	for (size_t i = 0; i < head->n_services; i++) {

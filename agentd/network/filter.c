@@ -167,13 +167,20 @@ static void on_removed(void *userdata)
 
 /* --- the mesh */
 
+static int set_forward(const struct agentd *agentd, bool permit)
+{
+	const struct forward_links links = { agentd->config->bridge, agentd_mesh(agentd->config),
+					     agentd->network.subnet };
+
+	return forward_set(&links, permit);
+}
+
 /* The engine's chains exist only after the engine has started. */
 static void permit_forward(void *userdata)
 {
 	struct filter *filter = userdata;
-	const struct agentd_config *config = filter->agentd->config;
 
-	if (forward_set(config->bridge, agentd_mesh(config), true) < 0)
+	if (set_forward(filter->agentd, true) < 0)
 		timer_arm(filter->forward, FILTER_RETRY_USEC);
 }
 
@@ -249,6 +256,7 @@ static void follow_events(struct filter *filter)
 					    strerror(-r)));
 		return;
 	}
+	filter_check_engine(filter);
 	if (!filter->group)
 		log_notice("cannot log refused packets: the kernel does not report them; load the "
 			   "module nfnetlink_log");
@@ -333,11 +341,21 @@ static bool is_off(const struct agentd_config *config)
 	return !config->isolation || streq(config->isolation, FILTER_OFF);
 }
 
-int filter_check_values(const struct agentd_config *config)
+static int check_ports(const char *option, char *const *values)
 {
 	int64_t port;
 	bool udp;
 
+	for (; values && *values; values++)
+		if (filter_port_parse(*values, &udp, &port) < 0) {
+			log_error("cannot use %s '%s': it must be PORT or PORT/udp", option, *values);
+			return -EINVAL;
+		}
+	return 0;
+}
+
+int filter_check_values(const struct agentd_config *config)
+{
 	if (is_off(config) && !agentd_mesh(config))
 		return 0;
 	if (!is_off(config) && !streq(config->isolation, FILTER_CLOSED) &&
@@ -353,12 +371,9 @@ int filter_check_values(const struct agentd_config *config)
 			  config->bridge);
 		return -EINVAL;
 	}
-	for (char **at = config->machine_port; at && *at; at++)
-		if (filter_port_parse(*at, &udp, &port) < 0) {
-			log_error("cannot use machine-port '%s': it must be PORT or PORT/udp", *at);
-			return -EINVAL;
-		}
-	return 0;
+	if (check_ports("machine-port", config->machine_port) < 0)
+		return -EINVAL;
+	return check_ports("restricted-port", config->restricted_port);
 }
 
 int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filter **ret)
@@ -404,8 +419,7 @@ void filter_free(struct filter *filter)
 	if (timer_is_armed(filter->save))
 		save(filter);
 	if (filter->forward && filter->agentd->config->temporary_filter)
-		forward_set(filter->agentd->config->bridge, agentd_mesh(filter->agentd->config),
-			    false);
+		set_forward(filter->agentd, false);
 	filter_view_clear(&filter->view);
 	filter_links_free(filter->links);
 	filter_events_free(filter->events);
@@ -457,6 +471,16 @@ bool filter_has_target(const struct filter *filter, const char *machine, const c
 const struct map *filter_members(const struct filter *filter)
 {
 	return filter ? &filter->view.members : NULL;
+}
+
+bool filter_lacks_mac(const struct filter *filter, const char *mac)
+{
+	return filter && filter_links_bridge(filter->links) && !filter_links_has(filter->links, mac);
+}
+
+const struct map *filter_entries(const struct filter *filter)
+{
+	return &filter->view.entries;
 }
 
 const char *filter_problem(const struct filter *filter)

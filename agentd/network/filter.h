@@ -48,6 +48,7 @@ struct filter_port { /* a port of the machine that every container may connect t
 struct filter_link { /* a port of the bridge, and the address of the container behind it */
 	int index;
 	const char *address;
+	const char *mac; /* NULL: the one that follows from the address */
 };
 struct filter_model {
 	const char *bridge;  /* name of the bridge interface */
@@ -93,6 +94,7 @@ struct filter_entry { /* the last entry of one subject */
 	int64_t *listens; /* for a head: the ports of its tcp routes */
 	size_t n_listens;
 	bool tls; /* for a head: a route needs the HTTPS port */
+	bool http; /* for a head: it has an HTTP route */
 	struct filter_seen {
 		char *service;
 		char *address;	    /* set for a container */
@@ -143,21 +145,28 @@ DEFINE_CLEANUP(struct filter_links, filter_links_free);
 /* Calls `fn` with the index of each port and the MAC address of its container, if that is known. */
 void filter_links_each(const struct filter_links *links,
 		       void (*fn)(int index, const char *mac, void *userdata), void *userdata);
+bool filter_links_has(const struct filter_links *links, const char *mac);
 /* Returns the bridge's pinned MAC address, borrowed; NULL: the bridge does not exist. */
 const char *filter_links_bridge(const struct filter_links *links);
 /* The last known MTU of the mesh device, in bytes; 0: unknown. */
 int filter_links_mtu(const struct filter_links *links);
 
 /* --- filter-forward.c: the engine's own packet filter */
+struct forward_links {
+	const char *bridge, *mesh;
+	const char *subnet; /* of the bridge; NULL: not known yet */
+};
 /* Whether this is one of the chains that forward_set changes. Accepts NULL. */
 bool forward_is_chain(const char *table, const char *chain);
 /* Returns nft commands that add or remove agentd's rules (pure), or NULL if no change is needed.
  * `chain` is `TABLE CHAIN`, and `list` is nft's JSON listing of it. The caller frees the result. */
-char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
+char *forward_commands(const json_t *list, const char *chain, const struct forward_links *links,
 		       bool permit);
 /* Adds or removes the rules that accept packets between the two links. Returns 0, even if no such
  * chain exists, or a negative errno after logging the reason. */
-int forward_set(const char *bridge, const char *mesh, bool permit);
+int forward_set(const struct forward_links *links, bool permit);
+/* Whether Docker's rules are in nftables, and not in the tables of iptables-legacy. */
+bool forward_reaches_engine(void);
 
 /* --- filter-events.c: notifications from the kernel's packet filter */
 struct filter_events;
@@ -215,6 +224,10 @@ char **filter_machines(const struct filter *filter);
 bool filter_has_target(const struct filter *filter, const char *machine, const char *from);
 /* Maps the id of each machine to its struct member; borrowed. NULL if `filter` is. */
 const struct map *filter_members(const struct filter *filter);
+/* Whether the bridge exists, and none of its ports leads to this MAC address. */
+bool filter_lacks_mac(const struct filter *filter, const char *mac);
+/* Maps subjects to their struct filter_entry; borrowed. */
+const struct map *filter_entries(const struct filter *filter);
 /* Returns why the tables cannot be created, borrowed, or NULL if there is no error. */
 const char *filter_problem(const struct filter *filter);
 /* The next step with which that text ends. */

@@ -103,11 +103,13 @@ static bool is_mtu(const char *key)
 	return streq(key, OPTION_MTU) || streq(key, PODMAN_MTU);
 }
 
-static enum network_verdict verdict_of(const struct network_plan *plan, const char *key)
+static enum network_verdict verdict_of(const char *key)
 {
 	if (streq(key, OPTION_BRIDGE))
 		return NETWORK_WRONG;
-	return plan->limited && is_mtu(key) ? NETWORK_LARGE : NETWORK_USABLE;
+	if (streq(key, OPTION_MODE) || streq(key, OPTION_TRUSTED))
+		return NETWORK_OLD;
+	return is_mtu(key) ? NETWORK_LARGE : NETWORK_USABLE;
 }
 
 /* A smaller MTU is acceptable too. */
@@ -151,7 +153,7 @@ enum network_verdict network_compare(const struct network_plan *plan, const json
 
 		if (suits(key, is, json_string_value(value)))
 			continue;
-		verdict = MAX2(verdict, verdict_of(plan, key));
+		verdict = MAX2(verdict, verdict_of(key));
 		add_difference(&text, streq(key, OPTION_BRIDGE) ? "bridge" : key, is,
 			       json_string_value(value));
 	}

@@ -35,6 +35,7 @@ void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd))
 void network_free(struct network *network)
 {
 	map_clear(&network->commands, NULL);
+	pairs_free(&network->macs);
 	engine_cancel(network->request);
 	timer_free(network->retry);
 	failure_clear(&network->difference);
@@ -64,10 +65,16 @@ static void _printf_(3, 4)
 		log_warning("cannot start containers: %s", network->error);
 }
 
+static bool is_harmless(const struct network *network)
+{
+	return network->verdict <= NETWORK_LARGE ||
+	       (network->verdict == NETWORK_OLD && forward_reaches_engine());
+}
+
 static void is_ready(struct network *network)
 {
 	free(steal(network->error));
-	if (network->verdict <= NETWORK_LARGE)
+	if (is_harmless(network))
 		failure_clear(&network->difference);
 	if (!network->ready && !network->differs)
 		log_info("containers' network %s: bridge %s, subnet %s",
@@ -132,7 +139,6 @@ static struct network_plan plan_of(const struct network *network)
 		.machine = config->daemon.machine,
 		.mesh = agentd_mesh(config),
 		.mtu = network->mtu,
-		.limited = config->mtu != 0,
 		.engine = agentd->engine->version,
 		.podman = agentd->engine->podman,
 	};
@@ -167,7 +173,7 @@ static void keep(struct network *network, const char *reason, const char *hint)
 	const char *name = network->agentd->config->network;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (network->verdict == NETWORK_LARGE) {
+	if (is_harmless(network)) {
 		is_ready(network);
 		return;
 	}

@@ -29,7 +29,6 @@ struct network_plan {
 	const char *machine;
 	const char *mesh;   /* name of the mesh device; NULL: there is no mesh */
 	int mtu;	    /* MTU of the mesh device, in bytes */
-	bool limited;	    /* the operator has set the MTU */
 	const char *engine; /* the engine's version */
 	bool podman;
 };
@@ -37,8 +36,9 @@ struct network_plan {
 json_t *network_body(const struct network_plan *plan);
 enum network_verdict {
 	NETWORK_GOOD,
-	/* Only the MTU is above the operator's limit, of which the kernel informs containers. */
-	NETWORK_LARGE,
+	NETWORK_LARGE, /* only its MTU is too large, of which the kernel informs containers */
+	/* It is from before Docker 28, so only the rules of filter-forward.c admit the mesh. */
+	NETWORK_OLD,
 	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
 	NETWORK_WRONG,
 };
@@ -63,6 +63,7 @@ struct network {
 	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy or one-off
 	 * command that uses it. */
 	struct map commands;
+	struct pairs macs; /* address → the MAC address that the engine has chosen for it */
 	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;
 	enum network_verdict verdict; /* result of the last comparison with the plan */

@@ -32,9 +32,24 @@ static const struct kind {
 	{ FIREWALL_MESH, INPUT, SYN_TO("65535"), .from_mesh = true },
 };
 
-char *trial_link_name(const char *address, bool port)
+char *trial_link_name(const char *address, enum trial_end end)
 {
-	return xasprintf("ployz-%c%06x", port ? 'p' : 'q', ipv4_parse(address) >> 8);
+	return xasprintf("ployz-%c%06x", (char)end, ipv4_parse(address) >> 8);
+}
+
+/* The counters of the ports follow those of the kinds. */
+static void put_ports(const struct trial_model *model, const char *side, struct strbuf *rules)
+{
+	_cleanup_free_ char *visitor = ipv4_format(model->visitor);
+
+	for (size_t i = 0; i < model->ports.count; i++) {
+		const struct trial_port *port = &model->ports.items[i];
+		_cleanup_free_ char *address = ipv4_format(port->address);
+
+		strbuf_printf(rules, "\t\tip saddr %s ip daddr %s %s dport %d counter name %s%zu\n",
+			      visitor, address, port->udp ? "udp" : "tcp", (int)port->port, side,
+			      ARRAY_SIZE(kinds) + i);
+	}
 }
 
 static void put_chain(const struct trial_model *model, enum hook hook, bool late,
@@ -58,6 +73,13 @@ static void put_chain(const struct trial_model *model, enum hook hook, bool late
 		strbuf_printf(rules, "%s counter name %s%zu%s\n", kind->match, side, i,
 			      late && hook != PREROUTING ? " drop" : "");
 	}
+	if (hook == INPUT)
+		put_ports(model, side, rules);
+	if (late && hook != PREROUTING && model->ports.count) {
+		_cleanup_free_ char *visitor = ipv4_format(model->visitor);
+
+		strbuf_printf(rules, "\t\tip saddr %s drop\n", visitor);
+	}
 	strbuf_puts(rules, "\t}\n");
 }
 
@@ -65,8 +87,8 @@ static void put_chain(const struct trial_model *model, enum hook hook, bool late
  * not see them leave the host, or the engine would translate their address. */
 static void put_link(const struct trial_model *model, struct strbuf *rules)
 {
-	_cleanup_free_ char *port = trial_link_name(model->address, true);
-	_cleanup_free_ char *sender = trial_link_name(model->address, false);
+	_cleanup_free_ char *port = trial_link_name(model->address, TRIAL_BRIDGED);
+	_cleanup_free_ char *sender = trial_link_name(model->address, TRIAL_SENDER);
 
 	strbuf_printf(rules,
 		      "table inet %s-trial {\n\tflags owner\n"
@@ -82,18 +104,36 @@ static void put_link(const struct trial_model *model, struct strbuf *rules)
 		      model->mac);
 }
 
+/* Only the first translation applies to a connection, so the one here keeps the engine from
+ * forwarding a port that a container still publishes. Neither the visitor's packets nor a filter's
+ * refusals leave the machine. */
+static void put_visitor(const struct trial_model *model, struct strbuf *rules)
+{
+	_cleanup_free_ char *link = trial_link_name(model->address, TRIAL_VISITOR);
+	_cleanup_free_ char *visitor = ipv4_format(model->visitor);
+
+	strbuf_printf(rules,
+		      "\tchain visitor-sent {\n\t\ttype filter hook output priority -400\n"
+		      "\t\toifname \"%s\" notrack\n\t\tip daddr %s drop\n\t}\n"
+		      "\tchain visitor-kept {\n\t\ttype nat hook prerouting priority -199\n"
+		      "\t\tip saddr %s dnat ip to ip daddr\n\t}\n",
+		      link, visitor, visitor);
+}
+
 char *trial_rules(const struct trial_model *model)
 {
 	struct strbuf rules = STRBUF_INIT;
 
 	strbuf_printf(&rules, "table inet %s-trial {\n\tflags owner\n", model->links.bridge);
-	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(kinds) + model->ports.count; i++)
 		strbuf_printf(&rules, "\tcounter early%zu {\n\t}\n\tcounter late%zu {\n\t}\n", i,
 			      i);
 	for (enum hook hook = PREROUTING; hook <= FORWARD; hook++) {
 		put_chain(model, hook, false, &rules);
 		put_chain(model, hook, true, &rules);
 	}
+	if (model->ports.count)
+		put_visitor(model, &rules);
 	strbuf_puts(&rules, "}\n");
 	if (model->mac)
 		put_link(model, &rules);
@@ -135,4 +175,12 @@ bool trial_is_dropped(const json_t *counters, enum firewall_path path)
 		    !count_of(counters, "late", i))
 			return true;
 	return false;
+}
+
+enum trial_verdict trial_port_verdict(const json_t *counters, size_t index)
+{
+	if (count_of(counters, "late", ARRAY_SIZE(kinds) + index))
+		return TRIAL_PASSED;
+	return count_of(counters, "early", ARRAY_SIZE(kinds) + index) >= SEEN_MIN ? TRIAL_DROPPED
+										  : TRIAL_UNSEEN;
 }

@@ -8,12 +8,20 @@
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 #define ROUND_USEC 50000ull
 /* The other machines receive the same request at about the same time. */
 #define ROUNDS 14
 #define NEIGHBOURS 2  /* so that one machine that is away leaves no other one untested */
 #define CONTAINER 254 /* the last byte of the address that test packets are forwarded to */
+
+/* A firewall may limit the connections of one address, so each port gets few packets, and each
+ * trial has the next of these addresses. */
+#define VISITOR_ROUNDS 2
+#define VISITOR_PACKETS 2
+#define VISITOR_ADDRESSES 127
+#define NFT_FILE_MAX_BYTES (1 << 20)
 
 #define CLOSED_PORT 65535
 /* Earlier kernels take the trial link's source for a broadcast address. */
@@ -25,11 +33,17 @@ struct knock {
 	int fd;
 };
 
+struct trial_call {
+	struct bus_call *call;
+	struct trial_ports ports;
+	bool takeover;
+};
+
 struct trial {
 	struct agentd *agentd;
-	struct bus_call **calls;
+	struct trial_call *calls;
 	size_t n_calls;
-	struct trial_model model;
+	struct trial_model model; /* owns its ports, which are those of all calls */
 	char *address, *mac;
 	struct nft_ctx *nft; /* the kernel removes the tables with it */
 	int link;	     /* socket of the trial link; -1: none */
@@ -45,20 +59,24 @@ void trial_free(struct agentd *agentd)
 
 	if (!trial)
 		return;
-	for (size_t i = 0; i < trial->n_calls; i++)
-		bus_call_failf(trial->calls[i], FAILURE_UNREACHABLE, NEXT_REPEAT,
-			       "cannot test the firewall: agentd is stopping");
+	for (size_t i = 0; i < trial->n_calls; i++) {
+		if (trial->calls[i].call)
+			bus_call_failf(trial->calls[i].call, FAILURE_UNREACHABLE, NEXT_REPEAT,
+				       "cannot test the firewall: agentd is stopping");
+		free(trial->calls[i].ports.items);
+	}
 	for (size_t i = 0; i < trial->n_knocks; i++) {
 		free(trial->knocks[i].machine);
 		closep(&trial->knocks[i].fd);
 	}
 	free(trial->knocks);
 	closep(&trial->link);
-	if (trial->mac)
+	if (trial->address)
 		trial_link_remove(trial->address);
 	nft_ctx_free(trial->nft);
 	timer_free(trial->timer);
 	free(trial->calls);
+	free(trial->model.ports.items);
 	free(trial->address);
 	free(trial->mac);
 	free(trial);
@@ -102,6 +120,27 @@ static void send_syn(const char *mesh, const char *overlay, int port)
 	if (fd >= 0 && address_parse(overlay, port, &to) == 0 &&
 	    connect(fd, (const struct sockaddr *)&to.socket, to.length) < 0 && errno != EINPROGRESS)
 		log_debug("cannot send a test packet: %s", strerror(errno));
+}
+
+static void visit(const struct trial_model *model, const struct trial_port *port)
+{
+	_cleanup_close_ int fd = trial_link_visitor(model, port->udp ? SOCK_DGRAM : SOCK_STREAM);
+	const struct sockaddr_in to = { .sin_family = AF_INET,
+					.sin_port = htons((uint16_t)port->port),
+					.sin_addr.s_addr = htonl(port->address) };
+
+	if (port->udp)
+		send_udp(fd, port->address, (uint16_t)port->port);
+	else if (fd >= 0 && connect(fd, (const struct sockaddr *)&to, sizeof(to)) < 0 &&
+		 errno != EINPROGRESS)
+		log_debug("cannot send a test packet: %s", strerror(errno));
+}
+
+static void visit_ports(const struct trial_model *model)
+{
+	for (size_t i = 0; i < model->ports.count; i++)
+		for (int j = 0; model->ports.items[i].link && j < VISITOR_PACKETS; j++)
+			visit(model, &model->ports.items[i]);
 }
 
 /* A machine whose filter has cut it off from the bus gets no request, and cannot test itself. */
@@ -207,16 +246,15 @@ static json_t *list_chains(struct nft_ctx *nft)
 	return chains;
 }
 
-static void end(struct trial *trial, const struct firewall_report *report)
+/* Returns the rules that a route bypasses, or NULL. */
+static char **list_bypassed(void)
 {
-	struct bus_call **calls = steal(trial->calls);
-	size_t count = trial->n_calls;
+	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
 
-	trial->n_calls = 0;
-	trial_free(trial->agentd);
-	for (size_t i = 0; i < count; i++)
-		bus_call_ok(calls[i], report);
-	free(calls);
+	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_STATELESS);
+	return nft_run_cmd_from_buffer(nft, "list chain ip filter DOCKER-USER") == 0
+		       ? trial_advice_bypassed(nft_ctx_get_output_buffer(nft))
+		       : NULL;
 }
 
 /* An older ployzctl reads only the texts. */
@@ -235,27 +273,76 @@ static void fail(struct trial *trial, const char *reason)
 	problem_add(&report->found, PROBLEM_FIREWALL_UNTESTED, NULL, next_log("agentd"),
 		    "cannot test the firewall: %s", reason);
 	add_texts(report);
-	end(trial, report);
+	for (size_t i = 0; i < trial->n_calls; i++)
+		bus_call_ok(steal(trial->calls[i].call), report);
+	trial_free(trial->agentd);
 }
 
-static void judge(struct trial *trial, const json_t *counters)
+static bool has_dropped(const struct trial *trial, const json_t *counters)
+{
+	for (enum firewall_path path = 0; path < FIREWALL_PATHS; path++)
+		if (trial_is_dropped(counters, path))
+			return true;
+	for (size_t i = 0; i < trial->model.ports.count; i++)
+		if (trial_port_verdict(counters, i) == TRIAL_DROPPED)
+			return true;
+	return false;
+}
+
+static void answer(const struct trial *trial, struct trial_call *call, const json_t *counters,
+		   const struct trial_host *host)
 {
 	_cleanup_(firewall_report_freep) struct firewall_report *report =
 		codec_new(&firewall_report_schema);
-	_cleanup_json_ json_t *ruleset = NULL;
 
-	for (enum firewall_path path = 0; path < FIREWALL_PATHS; path++) {
-		if (!trial_is_dropped(counters, path))
-			continue;
-		if (!ruleset)
-			ruleset = list_chains(trial->nft);
-		trial_advice(ruleset, path, &trial->model.links, &report->found);
+	for (enum firewall_path path = 0; path < FIREWALL_PATHS; path++)
+		if (trial_is_dropped(counters, path))
+			trial_advice(host, path, &report->found);
+	report->has_ports = true;
+	for (size_t i = 0; i < call->ports.count; i++) {
+		const struct trial_port *port = &call->ports.items[i];
+		const enum trial_verdict verdict =
+			trial_port_verdict(counters, trial_ports_find(&trial->model.ports, port));
+
+		if (verdict == TRIAL_DROPPED)
+			trial_advice_port(host, port, &report->found);
+		else if (verdict == TRIAL_UNSEEN)
+			strv_push_unique(&report->unreached, xasprintf("%d/%s", (int)port->port,
+								       port->udp ? "udp" : "tcp"));
 	}
 	add_texts(report);
 	for (size_t i = 0; i < trial->n_knocks; i++)
 		if (!is_answered(&trial->knocks[i]))
 			strv_push(&report->silent, xstrdup(trial->knocks[i].machine));
-	end(trial, report);
+	if (call->takeover)
+		report->bypassed = list_bypassed();
+	bus_call_ok(steal(call->call), report);
+}
+
+static void judge(struct trial *trial, const json_t *counters)
+{
+	_cleanup_json_ json_t *ruleset = has_dropped(trial, counters) ? list_chains(trial->nft) : NULL;
+	_cleanup_free_ char *nft_file = NULL;
+	struct trial_host host = { .ruleset = ruleset,
+				   .links = trial->model.links,
+				   .has_iptables_file = access(TRIAL_IPTABLES_FILE, F_OK) == 0,
+				   .has_ip6tables_file = access(TRIAL_IP6TABLES_FILE, F_OK) == 0 };
+
+	if (ruleset && file_read(TRIAL_NFT_FILE, NFT_FILE_MAX_BYTES, &nft_file, NULL) >= 0)
+		host.nft_file = nft_file;
+	for (size_t i = 0; i < trial->n_calls; i++)
+		answer(trial, &trial->calls[i], counters, &host);
+	trial_free(trial->agentd);
+}
+
+/* Whether the packets that this machine sends to itself have arrived. */
+static bool has_seen_own(const struct trial *trial, const json_t *counters)
+{
+	for (size_t i = 0; i < trial->model.ports.count; i++)
+		if (trial->model.ports.items[i].link &&
+		    trial_port_verdict(counters, i) == TRIAL_UNSEEN)
+			return false;
+	return trial->link < 0 || trial_has_seen(counters, FIREWALL_LOOKUP);
 }
 
 static void on_round(void *userdata)
@@ -268,6 +355,8 @@ static void on_round(void *userdata)
 
 	send_udp(trial->link, bridge, 53);
 	send_udp(trial->link, (bridge & ~0xffu) + CONTAINER, TRIAL_PORT);
+	if (trial->rounds <= VISITOR_ROUNDS)
+		visit_ports(&trial->model);
 	timer_arm(trial->timer, ROUND_USEC);
 	if (!alone && !last)
 		return;
@@ -275,7 +364,7 @@ static void on_round(void *userdata)
 	if (!counters) {
 		reason = nftables_reason(trial->nft);
 		fail(trial, reason);
-	} else if (last || trial->link < 0 || trial_has_seen(counters, FIREWALL_LOOKUP)) {
+	} else if (last || has_seen_own(trial, counters)) {
 		judge(trial, counters);
 	}
 }
@@ -299,6 +388,7 @@ static void start(struct trial *trial)
 {
 	const struct agentd_config *config = trial->agentd->config;
 	_cleanup_free_ char *rules = NULL, *reason = NULL;
+	int r;
 
 	trial->address = xstrdup(trial->agentd->network.address);
 	trial->mac = mac_of(config->bridge);
@@ -306,7 +396,12 @@ static void start(struct trial *trial)
 		{ config->bridge, agentd_mesh(config), !trial->agentd->engine->podman },
 		trial->address,
 		trial->mac,
+		TRIAL_VISITORS + trial->agentd->trials++ % VISITOR_ADDRESSES,
+		{ NULL, 0 },
 	};
+	for (size_t i = 0; i < trial->n_calls; i++)
+		for (size_t j = 0; j < trial->calls[i].ports.count; j++)
+			trial_ports_add(&trial->model.ports, &trial->calls[i].ports.items[j]);
 	trial->nft = nftables_new();
 	nft_ctx_output_set_flags(trial->nft, NFT_CTX_OUTPUT_JSON);
 	rules = trial_rules(&trial->model);
@@ -315,6 +410,7 @@ static void start(struct trial *trial)
 		fail(trial, reason);
 		return;
 	}
+	trial_link_remove(trial->address);
 	trial->link = trial->mac ? trial_link_open(config->bridge, trial->address) : -1;
 	if (trial->mac && trial->link < 0) {
 		reason = xasprintf("cannot add a link to %s: %s", config->bridge,
@@ -322,6 +418,10 @@ static void start(struct trial *trial)
 		fail(trial, reason);
 		return;
 	}
+	/* A kernel without the traffic classifier leaves the ports unreached. */
+	r = trial->model.ports.count ? trial_link_add_visitor(&trial->model) : 0;
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot send test packets to the gateway's ports");
 	trial->timer = timer_new(trial->agentd->daemon->loop, on_round, trial);
 	timer_arm(trial->timer, 0);
 }
@@ -338,23 +438,50 @@ static const char *obstacle_of(const struct agentd *agentd)
 	return NULL;
 }
 
+static bool covers(const struct trial *trial, const struct trial_ports *ports)
+{
+	for (size_t i = 0; i < ports->count; i++)
+		if (trial_ports_find(&trial->model.ports, &ports->items[i]) ==
+		    trial->model.ports.count)
+			return false;
+	return true;
+}
+
+/* Replaces the running trial, if there is one, with one that has its calls and has not started. */
+static void renew(struct agentd *agentd)
+{
+	struct trial *trial = xcalloc(1, sizeof(*trial));
+
+	trial->agentd = agentd;
+	trial->link = -1;
+	if (agentd->trial) {
+		trial->calls = steal(agentd->trial->calls);
+		trial->n_calls = agentd->trial->n_calls;
+		agentd->trial->n_calls = 0;
+	}
+	trial_free(agentd);
+	agentd->trial = trial;
+}
+
 /* Without its own packet filter, agentd may lack the capability for a trial. */
-void trial_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+void trial_serve(struct bus_call *call, void *request, void *userdata)
 {
 	struct agentd *agentd = userdata;
+	const struct firewall_request *wanted = request;
 	const char *obstacle = agentd->filter ? obstacle_of(agentd) : NULL;
-	bool running = agentd->trial;
+	struct trial_call waiting = { .call = call,
+				      .takeover = wanted->purpose == FIREWALL_FOR_TAKEOVER };
+	bool joins;
 
 	if (!agentd->filter || obstacle) {
 		bus_call_ok(call, &(struct firewall_report){ .untested = (char *)obstacle });
 		return;
 	}
-	if (!running) {
-		agentd->trial = xcalloc(1, sizeof(*agentd->trial));
-		agentd->trial->agentd = agentd;
-		agentd->trial->link = -1;
-	}
-	*array_add(agentd->trial->calls, agentd->trial->n_calls) = call;
-	if (!running)
+	trial_ports_choose(agentd, wanted, &waiting.ports);
+	joins = agentd->trial && covers(agentd->trial, &waiting.ports);
+	if (!joins)
+		renew(agentd);
+	*array_add(agentd->trial->calls, agentd->trial->n_calls) = waiting;
+	if (!joins)
 		start(agentd->trial);
 }

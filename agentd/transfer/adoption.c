@@ -114,83 +114,13 @@ static void on_room_listed(const struct map *volumes, const char *error, void *u
 
 /* --- data of this machine */
 
-/* Of Ployz's own volumes, only a replaced copy or a complete copy of the same volume may be the
- * source. Returns false after failing the task. */
-static bool may_copy(struct transfer *transfer)
-{
-	const struct volume_order *order = transfer->order;
-	_cleanup_(volume_copy_freep) struct volume_copy *own = codec_new(&volume_copy_schema);
-	const struct image_dir *dir = map_get(&transfer->agentd->image_dirs.map, order->source);
-	const struct volume_copy *record;
-
-	/* Such a name does not show its namespace, so the operator's scope for it is unchecked. */
-	if (dir && !streq(dir->ns, order->command.ns)) {
-		transfer_fail(transfer, "adopt it as a volume of that namespace",
-			      "%s holds data of service %s/%s", order->source, dir->ns,
-			      dir->service);
-		return false;
-	}
-	if (!container_volume_parse(transfer->agentd->migrated, order->source, own))
-		return true;
-	record = copies_get(transfer->agentd->copies, own->ns, own->volume, own->generation);
-	if (record && record->state == COPY_RECEIVING)
-		transfer_fail(transfer, "run `ployzctl volume ls` to find a complete one",
-			      "%s is an incomplete copy", order->source);
-	else if (!(record && record->state == COPY_REPLACED) &&
-		 !(streq(own->ns, order->command.ns) && streq(own->volume, order->volume)))
-		transfer_fail(transfer, NULL, "%s holds the data of volume %s/%s", order->source,
-			      own->ns, own->volume);
-	return transfer->step.state == VOLUME_STEP_RUNNING;
-}
-
 static void on_source_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
-	const char *name = transfer->order->source;
-	const struct engine_volume *source = transfer_find(transfer, volumes, error, name);
 
-	transfer->inventory = NULL;
-	if (!source || !may_copy(transfer))
-		return;
-	if (source->running) {
-		transfer_fail_mounted(transfer, source->running, name);
-		return;
-	}
-	transfer->source = xstrdup(source->path);
-	creation_start(transfer, volumes, error, on_created);
-}
-
-/* A container of Ployz gets another next step, because agentd would start it again after a stop. */
-static void fail_written(struct transfer *transfer, const json_t *container)
-{
-	const json_t *labels = json_object_get(container, "Labels");
-	const char *ns = json_string_value(json_object_get(labels, "ployz.namespace"));
-	const char *service = json_string_value(json_object_get(labels, "ployz.service"));
-	_cleanup_(container_clear) struct container_seen seen = { 0 };
-	_cleanup_free_ char *hint = NULL;
-
-	if (ns && service) {
-		hint = xasprintf("run `ployzctl scale %s/%s=0`, and " NEXT_REPEAT, ns, service);
-		transfer_fail(transfer, hint, "the running service %s/%s mounts %s", ns, service,
-			      transfer->order->source);
-		return;
-	}
-	container_read(container, "", &seen);
-	transfer_fail_mounted(transfer, seen.name ?: "", transfer->order->source);
-}
-
-static void on_listed_for_path(const struct map *volumes, const char *error, void *userdata)
-{
-	struct transfer *transfer = userdata;
-	const json_t *writer = inventory_writer(transfer->inventory, transfer->order->source);
-
-	transfer->inventory = NULL;
-	if (writer) {
-		fail_written(transfer, writer);
-		return;
-	}
-	transfer->source = xstrdup(transfer->order->source);
-	creation_start(transfer, volumes, error, on_created);
+	transfer->source = xstrdup(transfer_find_source(transfer, error, false));
+	if (transfer->source)
+		creation_start(transfer, volumes, error, on_created);
 }
 
 static void on_copy_listed(const struct map *volumes, const char *error, void *userdata)
@@ -227,8 +157,6 @@ static inventory_fn first_step(const struct volume_order *order)
 		return promotion_start;
 	if (order->input)
 		return on_room_listed;
-	if (order->source && *order->source == '/')
-		return on_listed_for_path;
 	return order->source ? on_source_listed : on_copy_listed;
 }
 

@@ -2,6 +2,8 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/namespace/takeover.h"
+
 /* One request. */
 struct catalog {
 	LIST_ENTRY(catalog) entry;
@@ -104,6 +106,43 @@ static void add_image_data(struct catalog *catalog, const struct image_dir *dir,
 		pairs_add(&catalog->paths, dir->engine_name, volume->path);
 }
 
+static void set_problem(struct volume_listed *listed, const char *reason, const char *hint)
+{
+	if (listed->problem)
+		return;
+	listed->problem = xstrdup(reason);
+	listed->hint = xstrdup(hint);
+}
+
+/* Leaves out the source of a volume that the request does not name. */
+static void add_source(struct catalog *catalog, const struct inventory *inventory,
+		       const struct pair *pair)
+{
+	const struct volume_list *request = bus_call_request(catalog->call);
+	const struct source source = { .name = pair->value,
+				       .ns = request->ns,
+				       .volume = pair->key,
+				       .stopping = request->takeover };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	struct volume_listed *listed = &catalog->listed;
+	const char *path = NULL;
+
+	if (!request->ns || !strv_contains(request->volumes, pair->key))
+		return;
+	path = sources_find(catalog->agentd, inventory, &source, &why);
+	*array_add(listed->sources, listed->n_sources) =
+		(struct volume_copy){ .ns = xstrdup(request->ns),
+				      .volume = xstrdup(pair->key),
+				      .generation = 1,
+				      .engine_name = xstrdup(pair->value),
+				      .bytes = -1,
+				      .files = -1 };
+	if (!path)
+		set_problem(listed, why.message, why.hint);
+	else if (!pairs_get(&catalog->paths, pair->value))
+		pairs_add(&catalog->paths, pair->value, path);
+}
+
 /* --- the helper's results */
 
 /* Returns false if a size is not known yet. */
@@ -123,6 +162,7 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy)
 		copy->files = step->files;
 		copy->reflink = step->reflink;
 		copy->read_ms = step->read_ms;
+		copy->in_memory = step->in_memory;
 	}
 	if (step->state == VOLUME_STEP_FAILED && !copy->error)
 		copy->error = xstrdup(step->reason);
@@ -151,10 +191,8 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	if (listed->free_bytes >= 0)
 		listed->free_bytes +=
 			listed->superseded_bytes + old_images_volume_bytes(agentd->old_images);
-	if (step->state == VOLUME_STEP_FAILED) {
-		listed->problem = xstrdup(step->reason);
-		listed->hint = xstrdup(step->hint);
-	}
+	if (step->state == VOLUME_STEP_FAILED)
+		set_problem(listed, step->reason, step->hint);
 }
 
 /* Answers and frees the request if it is complete, or has waited long enough. Returns true after a
@@ -169,6 +207,8 @@ static bool try_answer(struct catalog *catalog)
 		complete &= take_size(catalog, &listed->copies[i]);
 	for (size_t i = 0; i < listed->n_image_data; i++)
 		complete &= take_size(catalog, &listed->image_data[i]);
+	for (size_t i = 0; i < listed->n_sources; i++)
+		complete &= take_size(catalog, &listed->sources[i]);
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;
@@ -202,10 +242,11 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 {
 	struct catalog *catalog = userdata;
 	struct agentd *agentd = catalog->agentd;
+	const struct volume_list *request = bus_call_request(catalog->call);
+	const struct inventory *inventory = steal(catalog->inventory);
 	const struct map_item *cursor = NULL;
 	const struct copy_record *record;
 
-	catalog->inventory = NULL;
 	if (error) {
 		bus_call_failf(catalog->call, FAILURE_ENGINE, NEXT_ENGINE,
 			       "cannot list the volumes on machine %s: %s",
@@ -219,6 +260,8 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 		add_image_data(catalog, i->value, map_get(volumes, i->key));
 	while ((record = copies_next(agentd->copies, &cursor)))
 		add_missing(catalog, &record->copy);
+	for (size_t i = 0; request->takeover && i < request->takeover->sources.count; i++)
+		add_source(catalog, inventory, &request->takeover->sources.items[i]);
 	timer_arm(catalog->wait, TRANSFER_WAIT_USEC);
 	catalog_poll(agentd);
 }

@@ -2,6 +2,7 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/namespace/takeover.h"
 #include "lib/model/rules/mounts.h"
 
 struct inventory {
@@ -121,7 +122,22 @@ static bool writes_to(const struct inventory *inventory, const json_t *mount, co
 	       (mount_path_is_within(source, directory) || mount_path_is_within(directory, source));
 }
 
-const json_t *inventory_writer(const struct inventory *inventory, const char *directory)
+static bool uses(const struct inventory *inventory, const json_t *mount, const char *source)
+{
+	return *source == '/' ? writes_to(inventory, mount, source)
+			      : streq(text_of(mount, "Name"), source);
+}
+
+static bool is_among(const json_t *container, const struct takeover *project)
+{
+	for (size_t i = 0; project && i < project->n_containers; i++)
+		if (streq(project->containers[i].id, text_of(container, "Id")))
+			return true;
+	return false;
+}
+
+const json_t *inventory_user(const struct inventory *inventory, const char *source,
+			     const struct takeover *except)
 {
 	const json_t *container, *mount;
 	size_t i, j;
@@ -129,9 +145,14 @@ const json_t *inventory_writer(const struct inventory *inventory, const char *di
 	json_array_foreach (inventory->containers, i, container)
 		json_array_foreach (json_object_get(container, "Mounts"), j, mount)
 			if (is_running(text_of(container, "State")) &&
-			    writes_to(inventory, mount, directory))
+			    uses(inventory, mount, source) && !is_among(container, except))
 				return container;
 	return NULL;
+}
+
+const struct map *inventory_volumes(const struct inventory *inventory)
+{
+	return &inventory->volumes;
 }
 
 static void finish(struct inventory *inventory, const struct engine_answer *failed)

@@ -153,12 +153,30 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	connect_target(transfer);
 }
 
+static void on_original_listed(_unused_ const struct map *volumes, const char *error,
+			       void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const char *path = transfer_find_source(transfer, error, !transfer->send->final);
+
+	if (!path)
+		return;
+	if (!transfer->path) {
+		transfer->path = xstrdup(path);
+		listings_begin(transfer);
+	}
+	connect_target(transfer);
+}
+
 /* Whether a pass can be the final one. A move needs the seal; for a deploy that only reads the
- * copy, the pass must send one instant of it. */
+ * copy, the pass must send one instant of it. For the source of a takeover, the engine is asked
+ * before that pass. */
 static bool is_still(const struct transfer *transfer)
 {
 	const char *error;
 
+	if (transfer->order->source)
+		return true;
 	if (!transfer->order->origin)
 		return transfer_has_set(transfer, COPY_SEALED);
 	if (transfer->freeze)
@@ -193,6 +211,8 @@ static void begin_pass(struct transfer *transfer, const struct volume_send *send
 	/* The files of that pass would never be sent again. */
 	else if (send->ticket.pass && send->ticket.pass <= transfer->passes)
 		transfer_fail(transfer, NEXT_REPEAT, "the target has not stored an earlier pass");
+	else if (transfer->order->source)
+		transfer->inventory = inventory_ask(transfer->agentd, on_original_listed, transfer);
 	else if (transfer->path)
 		connect_target(transfer);
 	else
@@ -205,6 +225,7 @@ void passes_send(struct bus_call *call, void *request, void *userdata)
 	const struct volume_order order = { .command = send->command,
 					    .volume = send->volume,
 					    .generation = send->generation,
+					    .source = send->source,
 					    .origin = send->origin };
 	struct transfer *transfer = transfers_take(userdata, call, &order);
 

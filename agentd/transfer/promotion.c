@@ -3,6 +3,14 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
+static void fail_mounted(struct transfer *transfer, const char *container, const char *name)
+{
+	_cleanup_free_ char *hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
+					      steps_program(transfer->agentd), container);
+
+	transfer_fail(transfer, hint, "the running container %s mounts %s", container, name);
+}
+
 static void on_limited(const struct volume_step *step, void *userdata)
 {
 	transfer_step(userdata, step);
@@ -37,7 +45,7 @@ static bool is_free(struct transfer *transfer, const struct engine_volume *volum
 		transfer_fail(transfer, "wait for the end of the export, and " NEXT_REPEAT,
 			      "the snapshot is being exported");
 	else if (volume->running)
-		transfer_fail_mounted(transfer, volume->running, transfer->name);
+		fail_mounted(transfer, volume->running, transfer->name);
 	return transfer->step.state == VOLUME_STEP_RUNNING;
 }
 

@@ -288,12 +288,18 @@ static void answer_undone(const struct agentd *agentd, struct bus_call *call,
 {
 	const struct volume_copy *kept =
 		copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
+	_cleanup_free_ char *name =
+		container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation);
+	_cleanup_free_ char *hint = xasprintf("`%s volume inspect %s` there shows its directory",
+					      steps_program(agentd), name);
 	struct volume_step step = { .state = VOLUME_STEP_DONE };
 
-	if (kept && kept->state == COPY_REPLACED)
+	if (kept && kept->state == COPY_REPLACED) {
 		step.reason = (char *)"a container has run on it";
-	else if (kept && kept->expires)
+		step.hint = hint;
+	} else if (kept && kept->expires) {
 		step.reason = (char *)"a repetition of the command within a day continues from it";
+	}
 	bus_call_ok(call, &step);
 }
 

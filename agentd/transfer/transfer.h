@@ -28,6 +28,7 @@
 	"`max_pause` or with `driver: btrfs`"
 
 struct agentd;
+struct takeover;
 
 /* --- inventory.c: the engine's volumes, and the containers that mount them */
 struct engine_volume {
@@ -48,9 +49,27 @@ struct inventory;
 /* `fn` is called once, after this function has returned. */
 struct inventory *inventory_ask(const struct agentd *agentd, inventory_fn fn, void *userdata);
 void inventory_cancel(struct inventory *inventory);
-/* Only within `fn`: returns the engine's entry (borrowed) for a running container that can write to
- * the directory or to a part of it, or NULL. */
-const json_t *inventory_writer(const struct inventory *inventory, const char *directory);
+/* The next two functions are valid only within `fn`, and their results are borrowed. */
+const struct map *inventory_volumes(const struct inventory *inventory);
+/* Returns the engine's entry for a running container that mounts the engine volume, or that can
+ * write to the absolute path or to a part of it; or NULL. The containers of `except`, which may be
+ * NULL, do not count. */
+const json_t *inventory_user(const struct inventory *inventory, const char *source,
+			     const struct takeover *except);
+
+/* --- sources.c: the data that an adoption or a takeover copies */
+struct source {
+	const char *name;		 /* an engine volume, or an absolute path */
+	const char *ns, *volume;	 /* the volume that gets its data */
+	const struct takeover *stopping; /* these containers may use it; NULL: none */
+	bool may_change;		 /* every container may use it */
+};
+/* Both return a borrowed result, or NULL and set `why`. The first returns the directory, and is
+ * valid only within an inventory_fn. The second returns an engine volume that can be copied. */
+const char *sources_find(const struct agentd *agentd, const struct inventory *inventory,
+			 const struct source *source, struct failure *why);
+const struct engine_volume *sources_volume(const struct agentd *agentd, const struct map *volumes,
+					   const char *name, struct failure *why);
 
 /* --- transfers.c: the work of a deploy on one copy */
 enum transfer_task {
@@ -152,8 +171,9 @@ void transfer_begin(struct transfer *transfer, enum transfer_task task);
 void transfer_step(struct transfer *transfer, const struct volume_step *step);
 void transfer_fail(struct transfer *transfer, const char *hint, const char *format, ...)
 	_printf_(3, 4);
-/* Fails the task because a running container mounts the engine volume `name`. */
-void transfer_fail_mounted(struct transfer *transfer, const char *container, const char *name);
+/* Only within an inventory_fn, whose `error` it takes: ends the request, and returns the directory
+ * (borrowed) of the order's `source`, or NULL after failing the task. */
+const char *transfer_find_source(struct transfer *transfer, const char *error, bool may_change);
 /* Returns an engine volume that can be copied, or NULL after failing the task. The arguments are
  * those of an inventory_fn. */
 const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,

@@ -161,6 +161,9 @@ static const struct volume_copy *record_of(const struct transfer *transfer)
 {
 	const struct volume_order *order = transfer->order;
 
+	/* The source of a takeover is no copy. */
+	if (only_reads(order) && order->source)
+		return NULL;
 	return copies_get(transfer->agentd->copies, transfer->ns, order->volume, order->generation);
 }
 
@@ -285,27 +288,28 @@ void transfer_fail(struct transfer *transfer, const char *hint, const char *form
 	free(step.reason);
 }
 
-void transfer_fail_mounted(struct transfer *transfer, const char *container, const char *name)
+const char *transfer_find_source(struct transfer *transfer, const char *error, bool may_change)
 {
-	_cleanup_free_ char *hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
-					      steps_program(transfer->agentd), container);
+	const struct inventory *inventory = steal(transfer->inventory);
+	const struct source source = { .name = transfer->order->source,
+				       .ns = transfer->order->command.ns,
+				       .volume = transfer->order->volume,
+				       .may_change = may_change };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	const char *path = error ? NULL : sources_find(transfer->agentd, inventory, &source, &why);
 
-	transfer_fail(transfer, hint, "the running container %s mounts %s", container, name);
+	if (!path)
+		transfer_fail(transfer, error ? NEXT_ENGINE : why.hint, "%s", error ?: why.message);
+	return path;
 }
 
 const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,
 					  const char *error, const char *name)
 {
-	const struct engine_volume *volume = volumes ? map_get(volumes, name) : NULL;
-	_cleanup_free_ char *hint =
-		xasprintf("run `%s volume ls` on that machine to list its volumes",
-			  steps_program(transfer->agentd));
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	const struct engine_volume *volume = sources_volume(transfer->agentd, volumes, name, &why);
 
-	if (error)
-		transfer_fail(transfer, NEXT_ENGINE, "%s", error);
-	else if (!volume)
-		transfer_fail(transfer, hint, "the engine has no volume %.200s", name);
-	else if (volume->error)
-		transfer_fail(transfer, NULL, "%s", volume->error);
-	return volume && !volume->error ? volume : NULL;
+	if (!volume)
+		transfer_fail(transfer, error ? NEXT_ENGINE : why.hint, "%s", error ?: why.message);
+	return volume;
 }

@@ -14,6 +14,7 @@ static char *path_of(const struct agentd *agentd, enum mark mark, const char *na
 		[MARK_POOL] = "pool",
 		[MARK_RECEIVED] = "received",
 		[MARK_CAPTURED] = "captured",
+		[MARK_TAKEN_OVER] = "taken-over",
 	};
 
 	return xasprintf("%s/%s.%s", agentd->config->daemon.state, names[mark], name);

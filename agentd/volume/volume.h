@@ -146,6 +146,7 @@ enum mark {
 	MARK_POOL,     /* the pool may not be mounted yet, and the engine would not try again */
 	MARK_RECEIVED, /* a deploy has made it from another copy, which a restored store may name */
 	MARK_CAPTURED, /* the file has its struct capture_marks */
+	MARK_TAKEN_OVER, /* of a namespace: it has replaced a Compose project */
 };
 bool marks_has(const struct agentd *agentd, enum mark mark, const char *name);
 bool marks_any(const struct agentd *agentd, enum mark mark, char *const *names);

@@ -34,10 +34,12 @@ static const char *repair_command(const struct agentd *agentd)
 
 /* A fact keeps its state and its address through a reboot or a restart, so it does not show whether
  * the engine has set up the container's network. */
-static bool is_running(const struct control *control)
+bool bridge_watch_expects(const struct agentd *agentd, const struct control *control)
 {
+	const char *address = control->fact->address;
+
 	return control->want == WANT_RUN && control->started_usec && !control->ended &&
-	       !control->start_wanted;
+	       !control->start_wanted && address && address_is_on(agentd->network.address, address);
 }
 
 /* Podman has a bridge only while a running container is attached to it. */
@@ -52,8 +54,7 @@ static bool is_expected(const struct agentd *agentd)
 		const struct instance *fact = control->fact;
 
 		if ((fact->state == INSTANCE_READY || fact->state == INSTANCE_UNREADY) &&
-		    is_running(control) && fact->address &&
-		    address_is_on(agentd->network.address, fact->address))
+		    bridge_watch_expects(agentd, control))
 			return true;
 	}
 	return false;

@@ -68,9 +68,22 @@ struct bridge_watch {
 	struct engine_request *inspection;
 	struct mnl_socket *netfilter; /* NULL: not open yet */
 };
+/* Whether the container runs, and should have a port on the bridge. */
+bool bridge_watch_expects(const struct agentd *agentd, const struct control *control);
 void bridge_watch_poll(struct agentd *agentd);
 void bridge_watch_check(struct agentd *agentd, struct problem_list *list);
 void bridge_watch_clear(struct bridge_watch *watch);
+
+/* --- watch-addresses.c: the MAC addresses of the containers */
+
+struct address_watch {
+	struct engine_request *request;
+};
+/* Reads the engine's list of containers (pure). Returns the addresses on `network` whose MAC address
+ * is not the usual one, each with its MAC address. The caller owns them. */
+struct pairs address_watch_read(const json_t *list, const char *network);
+void address_watch_poll(struct agentd *agentd);
+void address_watch_clear(struct address_watch *watch);
 
 /* --- usage.c */
 typedef void (*usage_fn)(const struct machine_usage *usage, void *userdata);

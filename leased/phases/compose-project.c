@@ -1,6 +1,6 @@
-/* The `takeover` phase stops a Compose project and adopts its data, and the `return` phase starts
- * the project again after a failure. agentd does that too, and deletes the copies, when it reads
- * the entry that closes the deploy. */
+/* The `takeover` phase stops a Compose project for the final passes, and the `return` phase starts
+ * the project again after a failure. agentd does that too when it reads the entry that closes the
+ * deploy. */
 #include "leased/phases/phases.h"
 
 #include "lib/model/namespace/takeover.h"
@@ -9,7 +9,6 @@ enum phase_result phase_takeover_start(struct rollout *r)
 {
 	if (r->nothing || !r->request->takeover)
 		return PHASE_DONE;
-	r->next_volume = 0;
 	r->originals = ORIGINALS_STOPPING;
 	if (takeover_running(r->request->takeover))
 		rollout_note(r, "stopping the Compose project on machine %s",
@@ -17,40 +16,15 @@ enum phase_result phase_takeover_start(struct rollout *r)
 	return phase_takeover_poll(r);
 }
 
-static enum phase_result adopt(struct rollout *r, const struct plan_volume *volume)
-{
-	struct volume_order order = { .volume = volume->name,
-				      .generation = volume->generation,
-				      .source = volume->source,
-				      .driver = volume->driver,
-				      .quota = volumes_quota(r, volume->name),
-				      .disposable = true };
-	const enum phase_result result =
-		phase_provide_step(r, volume->machine, SUBJECT_COPY_ADOPT, &order.command);
-
-	if (result == PHASE_DONE)
-		rollout_note(r, "volume %s is copied", volume->name);
-	return result;
-}
-
 enum phase_result phase_takeover_poll(struct rollout *r)
 {
 	struct takeover_order order = { .project = r->request->takeover };
-	enum phase_result result = PHASE_DONE;
+	const enum phase_result result = phase_provide_step(r, order.project->machine,
+							    SUBJECT_AGENT_TAKEOVER, &order.command);
 
-	if (r->originals == ORIGINALS_STOPPING)
-		result = phase_provide_step(r, order.project->machine, SUBJECT_AGENT_TAKEOVER,
-					    &order.command);
-	if (result != PHASE_DONE)
-		return result;
-	r->originals = ORIGINALS_STOPPED;
-	for (; r->next_volume < r->plan->n_volumes; r->next_volume++) {
-		if (r->plan->volumes[r->next_volume].source)
-			result = adopt(r, &r->plan->volumes[r->next_volume]);
-		if (result != PHASE_DONE)
-			return result;
-	}
-	return PHASE_DONE;
+	if (result == PHASE_DONE)
+		r->originals = ORIGINALS_STOPPED;
+	return result;
 }
 
 enum phase_result phase_stopped_start(struct rollout *r)
@@ -89,6 +63,8 @@ enum phase_result phase_return_poll(struct rollout *r)
 	else if (phase_provide_step(r, project->machine, SUBJECT_AGENT_TAKEOVER, &order.command) ==
 		 PHASE_WAIT)
 		return PHASE_WAIT;
+	if (!reason)
+		r->originals = ORIGINALS_RETURNED;
 	if (reason)
 		rollout_note(r,
 			     "warning: cannot start the Compose project again on machine %s: %s; "

@@ -12,7 +12,7 @@
 /* A snapshot does not change, so its final pass is its only one. */
 static bool takes_rounds(const struct move *move)
 {
-	return !move_is_clone(move) &&
+	return !move_is_clone(move) && move->method != METHOD_ADOPT &&
 	       (move->survey.role != ROLE_RESTORE || move_captures(&move->survey));
 }
 

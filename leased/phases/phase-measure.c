@@ -12,8 +12,8 @@ static enum phase_result poll_side(struct rollout *r, struct move *move, enum si
 	struct move_side *side = &move->sides[which];
 	const struct volume_listed *listed = side->rpc.answer;
 	char *volumes[] = { move->volume->name, NULL };
-	struct volume_list list = { (char *)(which == SIDE_SOURCE ? move->survey.ns : r->ns),
-				    volumes, false };
+	struct volume_list list = { .ns = (char *)(which == SIDE_SOURCE ? move->survey.ns : r->ns),
+				    .volumes = volumes };
 
 	if (rpc_verdict(&side->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
 		return rollout_rpc_error(r, &side->rpc);
@@ -24,6 +24,8 @@ static enum phase_result poll_side(struct rollout *r, struct move *move, enum si
 		return PHASE_DONE;
 	}
 	list.measure = which == SIDE_SOURCE || (which == SIDE_TARGET && move->has_partial);
+	if (which == SIDE_SOURCE && move->survey.original)
+		list.takeover = r->request->takeover;
 	if (rpc_is_due(&side->rpc, r->now_usec, false))
 		rpc_ask(r, &side->rpc, SUBJECT_COPY_LIST, side->machine, &list, AGENT_USEC);
 	return PHASE_WAIT;
@@ -161,7 +163,8 @@ static void warn_of_refresh(struct rollout *r, const struct move_survey *surveys
 	}
 }
 
-/* A snapshot or a standby has no plan that ployzctl could have shown. */
+/* A snapshot or a standby has no plan that ployzctl could have shown, and an older ployzctl does
+ * not measure a takeover. */
 static void announce(struct rollout *r, const struct move_survey *surveys)
 {
 	_cleanup_free_ char *pause = move_pause_text(surveys, r->n_moves);
@@ -185,7 +188,7 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 	}
 	if (captures_kind(r) == CAPTURE_STANDBY)
 		warn_of_refresh(r, surveys);
-	if (pause)
+	if (pause && r->request->capture)
 		rollout_note(r, "%s", pause);
 }
 
@@ -222,7 +225,7 @@ static enum phase_result check(struct rollout *r)
 		r->moves[i]->survey.in_place = surveys[i].in_place;
 		result = take(r, i);
 	}
-	if (result == PHASE_DONE && r->request->capture)
+	if (result == PHASE_DONE && (r->request->capture || r->request->takeover))
 		announce(r, surveys);
 	return result;
 }

@@ -22,8 +22,6 @@ enum phase_result phase_provide_step(struct rollout *r, const char *machine,
 	if (step && step->state == VOLUME_STEP_FAILED)
 		return rollout_failf(r, FAILURE_FAILED, step->hint, "%s", move_reason(step));
 	if (step && step->state == VOLUME_STEP_DONE) {
-		if (step->warning)
-			rollout_note(r, "warning: %s", step->warning);
 		rpc_clear(rpc);
 		return PHASE_DONE;
 	}

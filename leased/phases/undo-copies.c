@@ -5,6 +5,19 @@
  * entry that closes the deploy. */
 #include "leased/phases/phases.h"
 
+/* A published port reaches a candidate before the commit. */
+static void note_taken(struct rollout *r, const struct move *move, const struct volume_step *step)
+{
+	const char *volume = move->volume->name, *machine = move->survey.to;
+
+	rollout_note(r,
+		     "warning: the copy of volume %s stays on machine %s, because it may have "
+		     "writes that %s lacks; %s%sto delete it, run `ployzctl volume rm %s/%s --on %s "
+		     "--generation %lld`",
+		     volume, machine, move->survey.original, step->hint ?: "", step->hint ? "; " : "",
+		     r->ns, volume, machine, (long long)move->sides[SIDE_TARGET].generation);
+}
+
 static enum phase_result undo(struct rollout *r, struct move *move, enum side which,
 			      const char *verb)
 {
@@ -41,6 +54,8 @@ static enum phase_result undo(struct rollout *r, struct move *move, enum side wh
 		rollout_note(r, "%s of volume %s stays on machine %s for another attempt",
 			     move->volume->fill->snapshot ?: "the snapshot", move->volume->name,
 			     side->machine);
+	else if (which == SIDE_TARGET && step && step->reason && move->survey.original)
+		note_taken(r, move, step);
 	else if (which == SIDE_TARGET && step && step->reason)
 		rollout_note(r,
 			     "the new copy of volume %s stays on machine %s, because %s; to delete "

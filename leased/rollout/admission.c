@@ -17,7 +17,7 @@ enum members {
 	WITH_RELOCATION = 1 << 2,
 	WITH_LINEAGE = 1 << 3,
 	WITH_FILLS = 1 << 4,
-	WITH_BACKUP = 1 << 5, /* `references` and `hostnames` */
+	WITH_BACKUP = 1 << 5, /* `references`, `hostnames` and `builds` */
 	WITH_FAILOVER = 1 << 6,
 	WITH_CHANGE = 1 << 7,
 	WITH_SNAPSHOT = 1 << 8, /* `snapshot` in `change` */
@@ -60,6 +60,8 @@ static void drop_others(struct deploy_request *request, enum members permitted)
 		codec_clear(&fill_schema, &request->fills[--request->n_fills]);
 	if (!(permitted & WITH_BACKUP))
 		pairs_free(&request->references);
+	if (!(permitted & WITH_BACKUP))
+		strv_free(steal(request->builds));
 	if (!(permitted & WITH_BACKUP) && !request->takeover)
 		pairs_free(&request->hostnames);
 	if (!(permitted & WITH_FAILOVER))

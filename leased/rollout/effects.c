@@ -1,6 +1,8 @@
 /* Lists in the record of a deploy what the deploy leaves changed if it does not commit (pure). */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/namespace/takeover.h"
+
 /* The list describes either what has happened, or everything that the plan may cause. */
 struct listing {
 	const struct rollout *rollout;
@@ -21,7 +23,7 @@ static struct effect *add(const struct listing *listing, enum effect_kind kind,
 
 /* Returns the volumes and host paths that the service may write to; the caller owns the list. The
  * new copy of a moving volume is omitted, because a failed deploy discards it; a promoted snapshot
- * stays. */
+ * stays, and so does the copy of a takeover. */
 static char **writable_mounts(const struct rollout *r, const struct service *service)
 {
 	char **names = NULL;
@@ -31,7 +33,7 @@ static char **writable_mounts(const struct rollout *r, const struct service *ser
 		const struct move *move = move_of(r, mount->volume);
 
 		if (!mount->readonly && (mount->volume || mount->bind) &&
-		    (!move || move->method == METHOD_IN_PLACE))
+		    (!move || move->method == METHOD_IN_PLACE || move->survey.original))
 			strv_push_unique(&names,
 					 xstrdup(mount->volume ? mount->volume : mount->bind));
 	}
@@ -102,6 +104,24 @@ static void list_snapshot(const struct listing *listing, const struct move *move
 	strv_push(&effect->volumes, xstrdup(move->volume->name));
 }
 
+static void list_originals(const struct listing *listing)
+{
+	const struct rollout *r = listing->rollout;
+	const struct takeover *project = r->request->takeover;
+	struct effect *effect;
+
+	if (!project || (!listing->planned && r->originals == ORIGINALS_RUN))
+		return;
+	for (size_t i = 0; i < project->n_containers; i++) {
+		if (!project->containers[i].running)
+			continue;
+		effect = add(listing, EFFECT_STOP,
+			     r->originals == ORIGINALS_RETURNED ? EFFECT_DONE : EFFECT_POSSIBLE,
+			     project->machine);
+		effect->instance = xstrdup(project->containers[i].name);
+	}
+}
+
 static void list_swept(const struct rollout *r)
 {
 	const struct listing listing = { r, r->record, false };
@@ -124,6 +144,7 @@ void effects_update(struct rollout *r, enum deploy_phase phase)
 		return;
 	r->record->effects_known = true;
 	list_swept(r);
+	list_originals(&listing);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 

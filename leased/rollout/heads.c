@@ -258,7 +258,7 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 		}
 		ancestry_add_ancestor(volume, move->source_epoch);
 		/* Without a gap, a lower generation would mean that the store has lost a commit. */
-		if (move->survey.role != ROLE_MOVE &&
+		if (move_retired(move) != SIDE_SOURCE &&
 		    (!streq(volume->machine, planned->machine) ||
 		     move->sides[SIDE_TARGET].generation < volume->generation))
 			ancestry_add_gap(volume, move->source_epoch, rollout->lease.epoch);
@@ -268,23 +268,6 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 		volume->machine = xstrdup(planned->machine);
 		volume->driver = planned->driver;
 		volume->generation = move->sides[SIDE_TARGET].generation;
-	}
-}
-
-static void add_taken_volumes(const struct rollout *rollout, struct head *head)
-{
-	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
-		const struct plan_volume *planned = &rollout->plan->volumes[i];
-		struct head_volume *volume =
-			planned->source ? array_add(head->volumes, head->n_volumes) : NULL;
-
-		if (!volume)
-			continue;
-		*volume = (struct head_volume){ .name = xstrdup(planned->name),
-						.machine = xstrdup(planned->machine),
-						.driver = planned->driver,
-						.generation = planned->generation };
-		ancestry_add_gap(volume, 0, rollout->lease.epoch);
 	}
 }
 
@@ -301,7 +284,6 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 				array_add(head->uncommitted, head->n_uncommitted),
 				&last->uncommitted[i]);
 	add_new_volumes(rollout, head);
-	add_taken_volumes(rollout, head);
 	move_volumes(rollout, head);
 	commit_volumes(rollout, head);
 	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
@@ -412,6 +394,12 @@ static void add_hostnames(const struct rollout *rollout, struct head *head)
 	}
 }
 
+static void add_builds(struct head *head, char *const *keys)
+{
+	for (; keys && *keys; keys++)
+		strv_push_unique(&head->builds, xstrdup(*keys));
+}
+
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce)
 {
 	const struct deploy_request *request = rollout->request;
@@ -441,6 +429,9 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head_take_routes(head, rollout->manifest);
 	add_volumes(rollout, head);
 	add_hostnames(rollout, head);
+	add_builds(head, rollout->base ? rollout->base->builds : NULL);
+	add_builds(head, rollout->plan->builds);
+	add_builds(head, request->builds);
 	head->down = head_is_empty(head) && !request->for_good;
 	head->lineage = lineage_next(rollout, now);
 	add_origin(rollout, head);

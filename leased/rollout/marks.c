@@ -64,6 +64,9 @@ int marks_take(struct rollout *r, struct move *move, const struct volume_copy *r
 	const struct volume_copy *source = move_source(&move->survey);
 	_cleanup_free_ char *now = NULL;
 
+	/* The source of a takeover is no copy of the volume, so it has no marks to pass on. */
+	if (move->survey.original)
+		return 0;
 	switch (move->survey.role) {
 	case ROLE_SNAPSHOT:
 		return take_capture(r, move, failure);

@@ -29,7 +29,8 @@ static struct move *move_new(const struct rollout *r, const struct plan_volume *
 	}
 	move->recorded = survey->role == ROLE_SNAPSHOT;
 	move->evidence = evidence;
-	evidence->kind = (int)kinds[survey->role];
+	evidence->kind = survey->original ? MOVE_ADOPT : (int)kinds[survey->role];
+	evidence->source = xstrdup(survey->original);
 	evidence->ns = xstrdup(r->ns);
 	evidence->volume = xstrdup(volume->name);
 	evidence->deploy = xstrdup(r->request->deploy);
@@ -96,7 +97,12 @@ bool move_has_passes(const struct move *move)
 
 enum side move_retired(const struct move *move)
 {
-	return move->survey.role == ROLE_MOVE ? SIDE_SOURCE : SIDE_RETIRED;
+	return move->survey.role == ROLE_MOVE && !move->survey.original ? SIDE_SOURCE : SIDE_RETIRED;
+}
+
+char *move_origin(const struct move *move)
+{
+	return move_retired(move) == SIDE_SOURCE ? NULL : (char *)move->survey.ns;
 }
 
 bool moves_concern(const struct rollout *r, const struct service *service)
@@ -118,18 +124,11 @@ struct pairs moves_generations(const struct rollout *r, const struct service *se
 		const struct move *move = move_of(r, name);
 		_cleanup_free_ char *number = NULL;
 
-		if (!move || pairs_get(&generations, name))
+		if (!move || pairs_get(&generations, name) ||
+		    (move->survey.original && !streq(move->survey.to, machine)))
 			continue;
 		number = xasprintf("%lld", (long long)move->sides[SIDE_TARGET].generation);
 		pairs_add(&generations, name, number);
-	}
-	for (size_t i = 0; i < r->plan->n_volumes; i++) {
-		const struct plan_volume *taken = &r->plan->volumes[i];
-		_cleanup_free_ char *number = xasprintf("%lld", (long long)taken->generation);
-
-		if (taken->source && streq(taken->machine, machine) &&
-		    service_mounts(service, taken->name))
-			pairs_add(&generations, taken->name, number);
 	}
 	return generations;
 }
@@ -159,9 +158,9 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 	_cleanup_free_ char *name = NULL;
 
 	rollout_command(r, &order.command);
-	if (survey->role != ROLE_MOVE &&
-	    (which == SIDE_SOURCE || (which == SIDE_TARGET && move_is_clone(move))))
-		order.origin = (char *)survey->ns;
+	order.source = (char *)survey->original;
+	if (which == SIDE_SOURCE || (which == SIDE_TARGET && move_is_clone(move)))
+		order.origin = move_origin(move);
 	if (which == SIDE_TARGET) {
 		order.driver = survey->driver == VOLUME_BTRFS ? VOLUME_BTRFS : VOLUME_AUTO;
 		order.basis = move_is_clone(move) ? survey->generation : move->basis;

@@ -80,6 +80,8 @@ bool move_is_clone(const struct move *move);
 bool move_has_passes(const struct move *move);
 /* Returns the side whose copy the commit replaces; its machine may be NULL. */
 enum side move_retired(const struct move *move);
+/* Returns the `origin` (borrowed) of the commands to a source that is only read, or NULL. */
+char *move_origin(const struct move *move);
 /* Whether the service, which may be NULL, mounts a volume that gets a new copy. */
 bool moves_concern(const struct rollout *rollout, const struct service *service);
 /* Returns the generations of those copies, for a request to agentd. The caller owns them. */

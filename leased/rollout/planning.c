@@ -186,10 +186,8 @@ static void take_sources(struct rollout *r)
 {
 	need(r, r->request->takeover->machine);
 	for (size_t i = 0; i < r->plan->n_volumes; i++)
-		if (r->plan->volumes[i].source) {
+		if (r->plan->volumes[i].source)
 			r->plan->volumes[i].new_ = false;
-			r->plan->volumes[i].generation = r->lease.epoch + 1;
-		}
 }
 
 void planning_take(struct rollout *r)

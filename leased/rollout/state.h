@@ -163,9 +163,9 @@ enum phase {
 	PHASE_GUARD,	/* standby: keep the source from starting without the head */
 	PHASE_KEEP,	/* make the copies snapshots */
 	PHASE_SEAL,	/* stop the services whose copies are replaced, and seal those */
+	PHASE_TAKEOVER, /* stop a Compose project */
 	PHASE_TRANSFER, /* send the final pass */
 	PHASE_DIGEST,	/* have both machines confirm each volume */
-	PHASE_TAKEOVER, /* stop a Compose project, and copy its data */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
 	PHASE_COMPARE,	/* test the pages of the kept services that use a new instance */
 	PHASE_MANIFEST, /* store the release that the commit refers to */
@@ -180,8 +180,8 @@ enum phase {
 	PHASE_ABORT,	/* without a commit: remove the candidates */
 	PHASE_UNSEAL,	/* release the volumes that were to be moved */
 	PHASE_RESUME,	/* resume the instances that were stopped for the candidates */
-	PHASE_DISCARD,	/* remove their new copies */
 	PHASE_RETURN,	/* start the Compose project again */
+	PHASE_DISCARD,	/* remove the new copies */
 	PHASE_CLOSE,	/* append the entry that closes an uncommitted deploy */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
@@ -315,7 +315,8 @@ struct rollout {
 	const char *self; /* this machine's id; borrowed */
 	struct deploy_request *request;
 	struct operator_record *signer; /* of the request, or NULL */
-	enum { ORIGINALS_RUN, ORIGINALS_STOPPING, ORIGINALS_STOPPED } originals; /* of a takeover */
+	/* The containers of a takeover. */
+	enum { ORIGINALS_RUN, ORIGINALS_STOPPING, ORIGINALS_STOPPED, ORIGINALS_RETURNED } originals;
 	const char *ns;		   /* borrowed from the request */
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* stored revision: service → image id */

@@ -318,7 +318,7 @@ void config_help(const struct config_row *rows, FILE *to)
 		left = xasprintf("--%s%s%s", rows->key, rows->argument ? " " : "",
 				 rows->argument ? rows->argument : "");
 
-		fprintf(to, "  %-28s %s%s%s%s\n", left, rows->note, initial ? " (default " : "",
+		fprintf(to, "  %-27s  %s%s%s%s\n", left, rows->note, initial ? " (default " : "",
 			initial ? initial : "", initial ? ")" : "");
 	}
 }

@@ -9,6 +9,8 @@
 #include "lib/model/gateway/traffic.h"
 #include "lib/model/manifest/policy.h"
 #include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/takeover.h"
+#include "lib/model/namespace/volume.h"
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
@@ -171,10 +173,21 @@ static bool only_shows(enum subject_id subject)
 		subject != SUBJECT_AGENT_OPEN && subject != SUBJECT_ALERT_TEST);
 }
 
+/* A takeover can stop any container of the machine, and measure or copy any of its directories.
+ * Its check names the other containers, and confirms a guess of a variable. */
+static bool is_takeover(enum subject_id subject, const void *request)
+{
+	if (subject == SUBJECT_AGENT_PROJECT)
+		return ((const struct project_ref *)request)->check;
+	if (subject == SUBJECT_COPY_LIST)
+		return ((const struct volume_list *)request)->takeover;
+	return subject == SUBJECT_DEPLOY && ((const struct deploy_request *)request)->takeover;
+}
+
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure)
 {
-	if (operator_only_reads(record) && !only_shows(subject))
+	if (operator_only_reads(record) && (!only_shows(subject) || is_takeover(subject, request)))
 		return failure_set(failure, FAILURE_REFUSED,
 				   "ask an operator who may make changes to run the command",
 				   "cannot authorise request %s: operator %s may only read",
@@ -182,9 +195,7 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	if (operator_only_reads(record) && subject == SUBJECT_IMAGE_LIST)
 		return check_listed(record, subject, (char *const[]){ EVERY_NAMESPACE, NULL },
 				    failure);
-	/* A takeover can stop any container of the machine, and copy any of its directories. */
-	if (subject == SUBJECT_DEPLOY && ((const struct deploy_request *)request)->takeover &&
-	    !(record->cluster && record->system))
+	if (is_takeover(subject, request) && !(record->cluster && record->system))
 		return refuse(record, subject,
 			      "the cluster and namespace system, which a takeover needs", failure);
 	switch (subjects[subject].scope) {

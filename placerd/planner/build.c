@@ -141,6 +141,14 @@ const struct image_seen *seen_on(const struct placing *placing, const struct hos
 	return build_on(placing, &placing->build, host);
 }
 
+/* agentd gives an image the name only if its source has it under that name. */
+const struct image_seen *build_as_source(const struct placing *placing, const struct host *host)
+{
+	const struct image_seen *seen = seen_on(placing, host), *named = build_named(placing, host);
+
+	return seen && named && streq(seen->digest, named->digest) ? named : seen;
+}
+
 /* An older agentd does not report the image's architecture; that of its machine is assumed. */
 static bool runs_on(const struct placing *placing, const struct host *from, const struct host *to)
 {

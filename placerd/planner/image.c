@@ -26,18 +26,9 @@ static const char *find_reference(const struct placing *placing)
 	return strchr(name, '@') ? name : other;
 }
 
-/* Returns the image as the machine has it under the service's name, or else under any other.
- * agentd gives an image the name only if its source has it under that name. */
-static const struct image_seen *source_on(const struct placing *placing, const struct host *host)
-{
-	const struct image_seen *seen = seen_on(placing, host), *named = build_named(placing, host);
-
-	return seen && named && streq(seen->digest, named->digest) ? named : seen;
-}
-
 static bool has_name(const struct placing *placing, const struct host *host)
 {
-	const struct image_seen *seen = source_on(placing, host);
+	const struct image_seen *seen = build_as_source(placing, host);
 
 	return seen && streq(seen->image, placing->service->image);
 }
@@ -115,8 +106,9 @@ struct plan_image image_row(const struct placing *placing, const char *machine)
 		.digest = xstrdup(placing->digest),
 		.reference = xstrdup(placing->reference),
 		.machine = xstrdup(machine),
-		.source = codec_copy(&image_seen_schema,
-				     source_on(placing, host_find(placing->planning, machine))),
+		.source =
+			codec_copy(&image_seen_schema,
+				   build_as_source(placing, host_find(placing->planning, machine))),
 	};
 }
 
@@ -153,58 +145,13 @@ static bool is_unresolved(const struct placing *placing)
 	       !(placing->before && streq(placing->before->image, placing->service->image));
 }
 
-static bool is_committed_in(const struct placing *placing, const struct head *head)
-{
-	for (size_t i = 0; head && i < head->n_services; i++)
-		if (build_has(&placing->build, head->services[i].digest))
-			return true;
-	return false;
-}
-
-/* Returns NULL for an image that everyone may use. The owner of an id that no machine has is
- * unknown, because a machine that is away may have it. */
-static char **builders_of(const struct placing *placing)
-{
-	const struct image_seen *seen = source_on(placing, placing->source);
-	const char *name = seen ? seen->image : placing->pinned;
-	_cleanup_free_ char *builder = NULL;
-
-	if (!name)
-		name = placing->service->image;
-	builder = image_builder(name);
-	if (builder)
-		return strv_copy((char *[]){ builder, NULL });
-	if (seen)
-		return strv_copy(seen->owners);
-	return image_may_be_id(name) ? strv_copy((char *[]){ IMAGE_OWNER_UNKNOWN, NULL }) : NULL;
-}
-
-/* A namespace that runs a build counts as its owner too, as after `promote`. */
-static void add_owners(const struct placing *placing)
-{
-	const struct plan_input *input = placing->planning->input;
-	_cleanup_(strv_freep) char **owners = builders_of(placing);
-	_cleanup_free_ char *names = NULL;
-
-	if (!strv_count(owners) || strv_contains(owners, input->manifest->ns) ||
-	    is_committed_in(placing, input->head) ||
-	    (!placing->pinned && placing->before &&
-	     streq(placing->before->image, placing->service->image)))
-		return;
-	for (size_t i = 0; i < input->n_others; i++)
-		if (is_committed_in(placing, input->others[i].head))
-			strv_push_unique(&owners, xstrdup(input->others[i].head->ns));
-	names = strv_join(owners, " ");
-	pairs_add(&placing->planning->plan->image_owners, placing->service->name, names);
-}
-
 void image_plan(const struct placing *placing)
 {
 	struct plan *plan = placing->planning->plan;
 	const struct head_service *head = placing->head;
 
 	newest_warn(placing);
-	add_owners(placing);
+	owners_plan(placing);
 	if (is_unresolved(placing))
 		strv_push(&plan->unresolved, xstrdup(placing->service->name));
 	if (!placing->source && !placing->pinned &&

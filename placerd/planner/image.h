@@ -23,6 +23,8 @@ const struct image_seen *build_on(const struct placing *placing, const struct bu
 const struct image_seen *build_named(const struct placing *placing, const struct host *host);
 /* Like build_on(), for the image that image_find() has chosen. */
 const struct image_seen *seen_on(const struct placing *placing, const struct host *host);
+/* Like seen_on(), but prefers the description under the service's image name. */
+const struct image_seen *build_as_source(const struct placing *placing, const struct host *host);
 /* Returns the id of the service's image (borrowed) if the machine has that image and can run it,
  * otherwise NULL. */
 const char *host_digest(const struct host *host, const struct placing *placing);
@@ -43,6 +45,13 @@ bool image_is_lost(const struct placing *placing, const struct host *host);
 const struct host *newest_find(const struct placing *placing, bool *ret_older);
 /* Warns about a build under the same name that is not used. Call it after placing the slots. */
 void newest_warn(const struct placing *placing);
+
+/* --- owners.c */
+
+/* Adds the service to the plan's `image_owners` if its image is a build of other namespaces. */
+void owners_plan(const struct placing *placing);
+/* Fills the plan's `builds` for a takeover. */
+void owners_take_over(struct planning *planning);
 
 /* --- image.c */
 

@@ -386,6 +386,7 @@ static struct plan *make(const struct plan_input *input)
 	paths_check_branches(&planning);
 	branch_values_check_env(&planning);
 	plan_slots(&planning);
+	owners_take_over(&planning);
 	participants_plan(&planning);
 	spares_plan(&planning);
 	volumes_plan(&planning);

@@ -161,7 +161,8 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 static char *https_user(const struct planning *planning, const struct probe *probe)
 {
 	const struct head *head = planning->input->head;
-	bool taken = head && head_has_tls(head); /* the gateway may be the unknown program */
+	/* The gateway may be the unknown program. */
+	bool taken = probe->passes_https || (head && head_has_tls(head));
 
 	for (size_t i = 0; i < planning->input->n_others; i++)
 		taken |= head_has_tls(planning->input->others[i].head);

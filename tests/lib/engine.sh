@@ -224,8 +224,14 @@ engine_image() {
 	return $image_code
 }
 
+# Prints the name with which agentd keeps the image.
+engine_image_kept() {
+	engine_api GET "/images/$1/json" 2>/dev/null | grep -o 'localhost/ployz/kept:[0-9a-f.]*' | head -n 1
+}
+
 # Removes an image that this test has built.
 engine_image_rm() {
+	engine_api DELETE "/images/$(engine_image_kept "$1")" >/dev/null 2>&1
 	engine_api DELETE "/images/$1?force=1" >/dev/null 2>&1
 }
 

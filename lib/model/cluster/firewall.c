@@ -9,6 +9,20 @@
 
 const char *const firewall_tool_names[] = { "ufw", "firewalld", NULL };
 
+static const char *const purpose_names[] = { "doctor", "setup", "takeover", NULL };
+
+static const struct codec_field firewall_request_fields[] = {
+	FIELD(struct firewall_request, purpose, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = purpose_names, .note = "selects the ports to test"),
+	FIELD(struct firewall_request, http, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the takeover has an HTTP route"),
+	FIELD(struct firewall_request, tls, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it has a route with TLS"),
+	FIELD(struct firewall_request, listens, CODEC_STRV, .note = "the ports of its tcp routes"),
+	FIELD_END,
+};
+const struct codec_schema firewall_request_schema = SCHEMA(firewall_request);
+
 static const struct codec_field firewall_report_fields[] = {
 	FIELD(struct firewall_report, problems, CODEC_STRV,
 	      .note = "each kind of packet that was dropped, with the rule to add"),
@@ -21,9 +35,27 @@ static const struct codec_field firewall_report_fields[] = {
 	FIELD(struct firewall_report, silent, CODEC_STRV,
 	      .note = "machines that neither accept nor refuse a connection"),
 	FIELD(struct firewall_report, untested, CODEC_STRING, .note = "why nothing was tested"),
+	FIELD(struct firewall_report, has_ports, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the test has included the machine's ports"),
+	FIELD(struct firewall_report, unreached, CODEC_STRV,
+	      .note = "ports at which no test packet has arrived"),
+	FIELD(struct firewall_report, bypassed, CODEC_STRV,
+	      .note = "for a takeover, the operator's rules in the chain DOCKER-USER"),
 	FIELD_END,
 };
 const struct codec_schema firewall_report_schema = SCHEMA(firewall_report);
+
+char *firewall_report_gap(const struct firewall_report *report)
+{
+	_cleanup_free_ char *ports = strv_join(report->unreached, ", ");
+
+	if (report->untested)
+		return xstrdup(report->untested);
+	if (!report->has_ports)
+		return xstrdup("its agentd does not test the gateway's ports");
+	return strv_count(report->unreached) ? xasprintf("no test packet arrives at port %s", ports)
+					     : NULL;
+}
 
 char *firewall_rule(enum firewall_tool tool, enum firewall_path path,
 		    const struct firewall_links *links)

@@ -30,12 +30,30 @@ char *firewall_port_rule(enum firewall_tool tool, int64_t port, const char *prot
 bool firewall_ufw_is_enabled(void);
 
 /* agentd.firewall */
+enum firewall_purpose {
+	FIREWALL_FOR_DOCTOR,   /* the ports that the gateway serves now */
+	FIREWALL_FOR_SETUP,    /* the ports of HTTP, HTTPS and the mesh */
+	FIREWALL_FOR_TAKEOVER, /* the ports of the request's routes */
+};
+struct firewall_request {
+	int purpose; /* enum firewall_purpose */
+	bool http, tls;
+	char **listens; /* the ports of tcp routes */
+};
+DEFINE_MODEL(firewall_request);
+#define FIREWALL_MESH_OBJECT "mesh" /* objects of the problem firewall-drops */
+#define FIREWALL_TO_BRIDGE_OBJECT "to-bridge"
 struct firewall_report {
 	char **problems; /* `WHAT; NEXT STEP` for each kind of packet that was dropped */
 	char **silent;	 /* machines that neither accept nor refuse a connection through the mesh */
 	struct problem_list found; /* `problems` as fields; an older agentd sends none */
 	char *untested;		   /* why nothing was tested, or NULL */
+	bool has_ports;		   /* false from an older agentd, which tests no ports */
+	char **unreached;	   /* the ports, such as `80/tcp`, that got no test packets */
+	char **bypassed;	   /* for a takeover: the operator's rules in DOCKER-USER */
 };
 DEFINE_MODEL(firewall_report);
+/* Returns why the ports, or some of them, were not tested, or NULL. The caller frees the result. */
+char *firewall_report_gap(const struct firewall_report *report);
 
 #endif

@@ -25,7 +25,6 @@ static const struct codec_field agent_unlock_fields[] = { COMMAND_FIELDS(struct 
 							  FIELD_END };
 const struct codec_schema agent_unlock_schema = SCHEMA(agent_unlock);
 
-const char *const room_claim_names[] = { "ordinary", "spare", "recovery", NULL };
 #define CLAIM_FIELD(type)                                                              \
 	FIELD(type, claim, CODEC_ENUM, .flags = CODEC_OMIT, .names = room_claim_names, \
 	      .note = "decides how much of the disk stays free")

@@ -27,6 +27,8 @@ static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, volumes, CODEC_STRV, .note = "paths that it declares as volumes"),
 	FIELD(struct image_seen, owners, CODEC_STRV,
 	      .note = "namespaces that have built it, if it has no other name; *: it has no name"),
+	FIELD(struct image_seen, local_build, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it was built on this machine, so a takeover makes it the namespace's own"),
 	FIELD(struct image_seen, passed_over, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the namespace has started a newer build here, which did not get the name"),
 	FIELD_END,
@@ -54,6 +56,11 @@ char *image_builder(const char *name)
 	/* An off-site restore names an image without a namespace. */
 	return strchr(name, '/') ? xstrndup(name, strcspn(name, "/"))
 				 : xstrdup(IMAGE_OWNER_UNKNOWN);
+}
+
+bool image_is_kept_name(const char *name)
+{
+	return str_starts(name, IMAGE_KEPT ":") || str_starts(name, IMAGE_KEPT "@");
 }
 
 void image_split(const char *reference, char **ret_repository, char **ret_tag)

@@ -23,6 +23,9 @@ struct image_seen {
 	/* The namespaces that have built it, unless it also has another name. An image without any
 	 * name has IMAGE_OWNER_UNKNOWN. */
 	char **owners;
+	/* It was built on that machine and no registry has it, so it belongs to the asking
+	 * namespace if that takes over a Compose project which uses it. */
+	bool local_build;
 	bool passed_over;  /* the asking namespace has started a newer build here, without the name
 			    */
 	bool inherits_env; /* not encoded: it declares a variable without a value */
@@ -31,11 +34,13 @@ DEFINE_MODEL(image_seen);
 
 /* The beginning of the names of the images that `ployzctl deploy` builds. No registry has them. */
 #define IMAGE_BUILT "localhost/ployz/"
-#define IMAGE_BUILT_DIGITS 16	/* of the id, which are the tag of such an image */
+#define IMAGE_BUILT_DIGITS 16 /* of the id, which are the tag of such an image */
+/* The repository of the names with which agentd keeps images in its engine. */
+#define IMAGE_KEPT IMAGE_BUILT "kept"
 #define IMAGE_OWNER_UNKNOWN "*" /* only the scope of every namespace matches it */
 #define NEXT_BUILD                                                                        \
 	"start a machine that has it, or run `ployzctl deploy` in the Compose project's " \
-	"directory to build it again"
+	"directory to build it again, with the sources of that release"
 
 /* Whether `name` is an image id rather than a name. */
 bool image_is_id(const char *name);
@@ -43,6 +48,8 @@ bool image_is_id(const char *name);
 bool image_may_be_id(const char *name);
 /* Returns the namespace in the name of a built image, or else NULL. The caller frees it. */
 char *image_builder(const char *name);
+/* Whether the tag or the digest is in the repository IMAGE_KEPT. */
+bool image_is_kept_name(const char *name);
 /* Splits a reference into repository and tag; both are owned by the caller. */
 void image_split(const char *reference, char **ret_repository, char **ret_tag);
 /* Returns the name with `docker.io` unless it begins with a registry. The caller frees it. */

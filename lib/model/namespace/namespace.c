@@ -249,6 +249,8 @@ static const struct codec_field head_fields[] = {
 	      .note = "outcome of the deploy that this entry closes"),
 	FIELD(struct head, hostnames, CODEC_PAIRS,
 	      .note = "host name of each SERVICE.SLOT with data, unless it is the default"),
+	FIELD(struct head, builds, CODEC_STRV,
+	      .note = "id and =CONTENT of each build that a takeover has made the namespace's own"),
 	FIELD_END,
 };
 const struct codec_schema head_schema = { .name = "head",

@@ -174,6 +174,10 @@ struct head {
 		held_since; /* job → sequence of the log, before which a `resume` does not count */
 	char *note_hashes;  /* of the notes about the Compose files; only ployzctl reads them */
 	struct pairs hostnames; /* those that are not the default; see hostname.h */
+	/* The images that Compose had built for a project that was taken over, as keys from
+	 * image_keys(). Their names do not show the owner. An empty head keeps them, because the
+	 * images stay. */
+	char **builds;
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;

@@ -77,6 +77,7 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, gateway_http, CODEC_STRV,
 	      .note = "address:port on which the gateway listens for HTTP"),
 	FIELD(struct probe, gateway_https, CODEC_STRV, .note = "the same for HTTPS"),
+	FIELD(struct probe, passes_https, CODEC_BOOL, .flags = CODEC_OMIT, .note = "the gateway listens there for its fallback"),
 	FIELD(struct probe, gateway_address, CODEC_STRING,
 	      .note = "address on which the gateway listens for tcp routes"),
 	FIELD(struct probe, features, CODEC_STRV, .note = "features that the machine supports"),
@@ -271,6 +272,7 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, image_owners, CODEC_PAIRS,
 	      .note = "for a service with a build of other namespaces, their names, separated by "
 		      "spaces"),
+	FIELD(struct plan, builds, CODEC_STRV, .note = "what a takeover adds to the head's builds"),
 	FIELD(struct plan, unresolved, CODEC_STRV,
 	      .note = "services without slots whose committed image id is of another name"),
 	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,

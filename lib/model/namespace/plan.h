@@ -61,6 +61,7 @@ struct probe {
 	size_t n_images;
 	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
 	char **gateway_https;  /* the same for HTTPS, while a route needs it */
+	bool passes_https; /* the gateway has those also without a route, for its fallback */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
 	char **features;
 	struct obstacle *obstacles;
@@ -176,6 +177,7 @@ struct plan {
 	/* For a service with another namespace's build: the namespaces, separated by spaces, of
 	 * which the operator needs one. */
 	struct pairs image_owners;
+	char **builds;	   /* what a takeover adds to the head's `builds` */
 	char **unresolved; /* services without slots whose committed image id is of another name */
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;

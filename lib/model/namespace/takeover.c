@@ -26,6 +26,50 @@ static const struct codec_field original_fields[] = {
 };
 const struct codec_schema original_schema = SCHEMA(original);
 
+static const struct codec_field successor_fields[] = {
+	FIELD(struct successor, id, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "of the original"),
+	FIELD(struct successor, variables, CODEC_PAIRS,
+	      .note = "the SHA-256 of the id and the value, each with a zero byte; empty: not "
+		      "known"),
+	FIELD(struct successor, entrypoint, CODEC_STRING, .note = "the same for its words"),
+	FIELD(struct successor, command, CODEC_STRING, .note = "the same for its words"),
+	FIELD_END,
+};
+const struct codec_schema successor_schema = SCHEMA(successor);
+
+static const struct codec_field original_findings_fields[] = {
+	FIELD(struct original_findings, id, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct original_findings, variables, CODEC_STRV,
+	      .note = "the names of those that would change, appear or disappear"),
+	FIELD(struct original_findings, command, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the entry point or the command would change"),
+	FIELD(struct original_findings, image_gone, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD_END,
+};
+const struct codec_schema original_findings_schema = SCHEMA(original_findings);
+
+static const struct codec_field neighbour_fields[] = {
+	FIELD(struct neighbour, name, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct neighbour, image, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct neighbour, directory, CODEC_STRING, .note = "of its own Compose project"),
+	FIELD(struct neighbour, network, CODEC_STRING,
+	      .note = "one that it shares with the project"),
+	FIELD_LIST(struct neighbour, ports, n_ports, CODEC_LIST, &host_port_schema),
+	FIELD(struct neighbour, gateways, CODEC_STRV, .note = "the IPv4 gateways of its networks"),
+	FIELD_END,
+};
+const struct codec_schema neighbour_schema = SCHEMA(neighbour);
+
+static const struct codec_field takeover_findings_fields[] = {
+	FIELD_LIST(struct takeover_findings, originals, n_originals, CODEC_LIST,
+		   &original_findings_schema),
+	FIELD_LIST(struct takeover_findings, neighbours, n_neighbours, CODEC_LIST,
+		   &neighbour_schema),
+	FIELD_END,
+};
+const struct codec_schema takeover_findings_schema = SCHEMA(takeover_findings);
+
 static const struct codec_field takeover_fields[] = {
 	FIELD(struct takeover, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_LIST(struct takeover, containers, n_containers, CODEC_LIST, &original_schema),
@@ -33,12 +77,17 @@ static const struct codec_field takeover_fields[] = {
 	      .note = "for a key in the Compose file, the engine volume"),
 	FIELD(struct takeover, sources, CODEC_PAIRS,
 	      .note = "for a volume of the manifest, the engine volume or path that is copied"),
+	FIELD(struct takeover, findings, CODEC_POINTER, .schema = &takeover_findings_schema,
+	      .note = "in the answer to a check"),
 	FIELD_END,
 };
 const struct codec_schema takeover_schema = SCHEMA(takeover);
 
 static const struct codec_field project_ref_fields[] = {
 	FIELD_KEY(struct project_ref, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct project_ref, check, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "compare the successors, and list the other containers"),
+	FIELD_LIST(struct project_ref, successors, n_successors, CODEC_LIST, &successor_schema),
 	FIELD_END,
 };
 const struct codec_schema project_ref_schema = SCHEMA(project_ref);
@@ -52,6 +101,16 @@ static const struct codec_field takeover_order_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema takeover_order_schema = SCHEMA(takeover_order);
+
+char *takeover_hash(const char *id, char *const *words)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = { .secret = true };
+
+	strbuf_add(&text, id, strlen(id) + 1);
+	for (char *const *word = words; word && *word; word++)
+		strbuf_add(&text, *word, strlen(*word) + 1);
+	return hash_hex(text.text, text.size);
+}
 
 size_t takeover_running(const struct takeover *takeover)
 {

@@ -4,7 +4,9 @@
 #include <ctype.h>
 
 #include "lib/base/str.h"
+#include "lib/model/namespace/takeover.h"
 
+const char *const room_claim_names[] = { "ordinary", "spare", "recovery", NULL };
 const char *const copy_state_names[] = {
 	[COPY_LIVE] = "live",
 	[COPY_RECEIVING] = "receiving",
@@ -113,6 +115,7 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, driver, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = volume_driver_names),
 	FLAG(struct volume_copy, reflink, "its file system can share the blocks of files"),
+	FLAG(struct volume_copy, in_memory, "the source of a takeover is on a tmpfs"),
 	FLAG(struct volume_copy, guarded, "nothing starts on it before the head is read"),
 	FLAG(struct volume_copy, received, "a deploy has made it from another copy"),
 	FIELD(struct volume_copy, promoted, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
@@ -139,6 +142,8 @@ static const struct codec_field volume_list_fields[] = {
 	FIELD(struct volume_list, volumes, CODEC_STRV, .note = "absent: all"),
 	FIELD(struct volume_list, measure, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "count the bytes and files of each copy"),
+	FIELD(struct volume_list, takeover, CODEC_POINTER, .schema = &takeover_schema,
+	      .note = "also check and measure its sources"),
 	FIELD_END,
 };
 const struct codec_schema volume_list_schema = SCHEMA(volume_list);
@@ -146,6 +151,7 @@ const struct codec_schema volume_list_schema = SCHEMA(volume_list);
 static const struct codec_field volume_listed_fields[] = {
 	FIELD_LIST(struct volume_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema),
 	FIELD_LIST(struct volume_listed, image_data, n_image_data, CODEC_LIST, &volume_copy_schema),
+	FIELD_LIST(struct volume_listed, sources, n_sources, CODEC_LIST, &volume_copy_schema),
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
 	FLAG(struct volume_listed, verifies, "the machine compares the contents of its copies"),
@@ -177,7 +183,7 @@ const struct codec_schema volume_listed_schema = SCHEMA(volume_listed);
 static const struct codec_field volume_order_fields[] = {
 	ORDER_FIELDS(struct volume_order),
 	FIELD(struct volume_order, source, CODEC_STRING,
-	      .note = "for adopt: the engine volume to copy; absent: the copy exists"),
+	      .note = "the engine volume or path that is adopted or taken over"),
 	ORIGIN(struct volume_order),
 	FIELD(struct volume_order, driver, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = volume_driver_names),
@@ -244,6 +250,8 @@ static const struct codec_field volume_send_fields[] = {
 	FIELD(struct volume_send, final, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the copy must not change during the pass"),
 	ORIGIN(struct volume_send),
+	FIELD(struct volume_send, source, CODEC_STRING,
+	      .note = "in a takeover: the engine volume or path that is sent"),
 	FLAG(struct volume_send, native, "the pass is a btrfs stream"),
 	FLAG(struct volume_send, local, "the target is on the same machine"),
 	FIELD(struct volume_send, ticket, CODEC_STRUCT, .flags = CODEC_REQUIRED,
@@ -281,6 +289,7 @@ static const struct codec_field volume_step_fields[] = {
 	FIELD(struct volume_step, read_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),
+	FLAG(struct volume_step, in_memory, "only its tmpfs prevents the passes"),
 	FLAG(struct volume_step, ended_early, "the pass has left its work to the next one"),
 	FLAG(struct volume_step, full, "the pass has failed for lack of disk space"),
 	FIELD_END,

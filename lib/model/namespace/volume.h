@@ -91,6 +91,7 @@ struct volume_copy {
 	char *engine_name;
 	int driver;	  /* enum volume_driver */
 	bool reflink;	  /* its file system can share the blocks of files */
+	bool in_memory;	  /* it is on a tmpfs, where passes cannot detect changes */
 	bool guarded;	  /* it has a standby, so nothing starts on it before the head is read */
 	bool received;	  /* a deploy has made it from another copy */
 	int64_t promoted; /* epoch of the deploy that has promoted it from a snapshot; 0: none */
@@ -109,6 +110,7 @@ struct volume_list {
 	char *ns;	/* NULL: all namespaces */
 	char **volumes; /* NULL: all volumes */
 	bool measure;
+	struct takeover *takeover; /* its sources are measured too; may be NULL */
 };
 struct volume_listed {
 	struct volume_copy *copies;
@@ -117,6 +119,8 @@ struct volume_listed {
 	 */
 	struct volume_copy *image_data;
 	size_t n_image_data;
+	struct volume_copy *sources; /* of the takeover; an older agentd has none */
+	size_t n_sources;
 	bool measuring;
 	bool verifies;	/* the machine compares the contents of the copies that it sends or receives
 			 */
@@ -140,7 +144,8 @@ struct volume_order {
 	struct agent_command command;
 	char *volume;
 	int64_t generation;
-	/* For adopt: the engine volume or absolute path that is copied; NULL: the copy exists. */
+	/* The engine volume or absolute path that is adopted or taken over; NULL: the copy exists.
+	 * With `origin`, the command is about that data itself. */
 	char *source;
 	/* The namespace of a copy that the deploy only reads. For clone, it is that of `basis`. */
 	char *origin;
@@ -192,7 +197,8 @@ struct volume_send {
 	int64_t generation;
 	int64_t pass; /* 1, 2, …; a failed pass is repeated under the next number */
 	bool final;   /* refused if the copy may change during the pass */
-	char *origin; /* as in struct volume_order */
+	char *origin; /* this field and the next are those of struct volume_order */
+	char *source;
 	bool native;
 	bool local; /* the target is on the same machine */
 	struct ticket ticket;
@@ -217,8 +223,9 @@ struct volume_step {
 	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
 			   read */
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
-	int64_t read_ms; /* measure: this field and the next are those of struct volume_copy */
+	int64_t read_ms; /* measure: this field and the next two are those of struct volume_copy */
 	bool reflink;
+	bool in_memory;
 	bool full;	  /* send, receive: the pass has failed for lack of disk space */
 	bool ended_early; /* send, receive: the pass has left its work to the next one */
 };

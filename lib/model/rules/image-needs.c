@@ -47,7 +47,7 @@ bool image_has_name(const struct stored_image *image, const char *name)
 bool image_has_only_names(const struct stored_image *image, char *const *names)
 {
 	for (char **tag = image->tags; tag && *tag; tag++) {
-		bool known = strchr(*tag, '@') != NULL;
+		bool known = strchr(*tag, '@') || image_is_kept_name(*tag);
 
 		for (char *const *name = names; !known && *name; name++)
 			known = is_tag(*tag, *name);

@@ -22,7 +22,7 @@ struct cluster_copies {
 int64_t image_wait_s(void);
 /* Whether `name` is an id or a tag of the image. */
 bool image_has_name(const struct stored_image *image, const char *name);
-/* Whether each tag of the image is one of the names. */
+/* Whether each tag of the image is one of the names, or agentd's own. */
 bool image_has_only_names(const struct stored_image *image, char *const *names);
 /* Whether nothing is left of the namespace, also on silent machines, so that it needs no image. */
 bool namespace_is_removed(const struct head *head, const struct cluster_copies *copies);

@@ -22,6 +22,7 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 		.volume = volume->name,
 		.from = volume->from ? volume->from : volume->machine,
 		.to = volume->machine,
+		.original = volume->source,
 		.generation = volume->generation,
 		.driver = volume->driver,
 	};
@@ -44,12 +45,24 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 		survey.fill = fill;
 		survey.replaced = streq(volume->from, volume->machine) ? volume->generation : 0;
 	}
-	if (fill || volume->from)
+	if (fill || volume->from || volume->source)
 		*array_add(*surveys, *count) = survey;
+}
+
+static const struct volume_copy *find_original(const struct move_survey *survey)
+{
+	static const struct volume_copy unknown = { .bytes = -1, .files = -1 };
+
+	for (size_t i = 0; i < survey->source->n_sources; i++)
+		if (streq(survey->source->sources[i].volume, survey->volume))
+			return &survey->source->sources[i];
+	return &unknown;
 }
 
 const struct volume_copy *move_source(const struct move_survey *survey)
 {
+	if (survey->original)
+		return find_original(survey);
 	return volume_listed_find(survey->source, survey->ns, survey->volume, survey->generation);
 }
 
@@ -60,6 +73,8 @@ enum move_method move_method(const struct move_survey *survey)
 
 	if (survey->in_place)
 		return METHOD_IN_PLACE;
+	if (survey->original && (copy->bytes < 0 || copy->in_memory))
+		return METHOD_ADOPT;
 	if (copy->driver == VOLUME_BTRFS && survey->driver == VOLUME_BTRFS)
 		return here ? METHOD_SNAPSHOT : METHOD_STREAM;
 	if (here && copy->reflink && copy->driver != VOLUME_BTRFS &&
@@ -120,6 +135,21 @@ static bool is_standby(const struct volume_copy *copy)
 	return copy->capture && copy->capture->kind == CAPTURE_STANDBY;
 }
 
+/* A deploy that a reboot has ended could not name its copy. */
+static void note_earlier_attempts(const struct move_survey *survey, char ***lines)
+{
+	for (size_t i = 0; survey->original && i < survey->target->n_copies; i++) {
+		const struct volume_copy *copy = &survey->target->copies[i];
+
+		if (copy->state == COPY_REPLACED && streq(copy->volume, survey->volume))
+			strv_push(lines,
+				  xasprintf("warning: an earlier attempt has left engine volume %s on "
+					    "machine %s, which may have writes that %s lacks; it stays, "
+					    "and is not used",
+					    copy->engine_name, survey->to, survey->original));
+	}
+}
+
 char **move_notes(const struct move_survey *survey)
 {
 	const struct volume_copy *copy = move_source(survey);
@@ -134,6 +164,14 @@ char **move_notes(const struct move_survey *survey)
 			xasprintf("volume %s/%s continues from a partial copy of %s on machine %s",
 				  survey->to_ns, survey->volume, size, survey->to));
 	}
+	note_earlier_attempts(survey, &lines);
+	if (move_method(survey) == METHOD_ADOPT)
+		strv_push(&lines,
+			  xasprintf("warning: all of %s is copied while the project is stopped, "
+				    "because %s",
+				    survey->original,
+				    copy->in_memory ? "it is on a tmpfs"
+						    : "its machine has an older version"));
 	if (survey->role != ROLE_RESTORE || !copy->capture)
 		return lines;
 	name = is_standby(copy) ? xstrdup("the standby")
@@ -221,8 +259,8 @@ static int refuse(const struct move_survey *survey, const char *machine, const c
 	};
 
 	return failure_set(failure, FAILURE_REFUSED, hint,
-			   "cannot %s volume %s/%s: on machine %s, %s", verbs[survey->role],
-			   survey->ns, survey->volume, machine, reason);
+			   "cannot %s volume %s/%s: on machine %s, %s",
+			   survey->original ? "take over" : verbs[survey->role], survey->ns, survey->volume, machine, reason);
 }
 
 /* A sealed or confirmed copy that the head names is left from an earlier deploy, and agentd is
@@ -231,7 +269,7 @@ static const char *unusable(const struct move_survey *survey, const struct volum
 {
 	if (!copy)
 		return "the engine does not have it";
-	if (copy->error)
+	if (copy->error && !(survey->original && copy->in_memory))
 		return copy->error;
 	if (reads_old_copy(survey) &&
 	    copy->state == (move_captures(survey) ? COPY_LIVE : COPY_REPLACED))
@@ -257,7 +295,10 @@ static int check_source(const struct move_survey *survey, struct failure *failur
 	if (survey->source->problem)
 		return refuse(survey, survey->from, survey->source->problem, survey->source->hint,
 			      failure);
-	return reason ? refuse(survey, survey->from, reason, show, failure) : 0;
+	if (!reason)
+		return 0;
+	return refuse(survey, survey->from, reason,
+		      survey->original ? "correct that there, and " NEXT_REPEAT : show, failure);
 }
 
 static int check_target(const struct move_survey *survey, struct failure *failure)
@@ -281,7 +322,9 @@ int move_check_ends(const struct move_survey *survey, struct failure *failure)
 
 static bool takes_space(const struct move_survey *survey)
 {
-	return move_method(survey) == METHOD_RSYNC || move_method(survey) == METHOD_STREAM;
+	const enum move_method method = move_method(survey);
+
+	return method == METHOD_RSYNC || method == METHOD_STREAM || method == METHOD_ADOPT;
 }
 
 static bool takes_space_beside(const struct move_survey *other, const struct move_survey *survey)

@@ -20,6 +20,7 @@ enum move_method {
 	METHOD_SNAPSHOT, /* of a subvolume, on its machine */
 	METHOD_REFLINK,	 /* of every file, on its machine */
 	METHOD_IN_PLACE, /* nothing is copied: the snapshot itself becomes the volume */
+	METHOD_ADOPT,	 /* a takeover without passes: all is copied after the stop */
 };
 
 /* One copy that a plan makes, with the answers to agentd.volume.list; all fields are borrowed. */
@@ -30,6 +31,7 @@ struct move_survey {
 	const char *to_ns; /* of the new copy */
 	const char *volume;
 	const char *from, *to;
+	const char *original; /* in a takeover: the engine volume or path that is the source */
 	int64_t generation;		    /* of the source */
 	int driver;			    /* enum volume_driver of the new copy */
 	const struct volume_listed *source; /* includes the sizes */
@@ -47,7 +49,8 @@ struct move_survey {
  * `site` the machine that gets the snapshot; both may be NULL. */
 void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
 	      const char *site, struct move_survey **surveys, size_t *count);
-/* Returns the copy that is read (borrowed), or NULL if its machine does not have it. */
+/* Returns the copy that is read (borrowed), or NULL if its machine does not have it. An original
+ * that an older machine does not report has no size. */
 const struct volume_copy *move_source(const struct move_survey *survey);
 /* Returns the newest partial copy (borrowed) of a volume, or of any if `volume` is NULL; or NULL.
  * A superseded standby does not count, because it is part of the free space. `listed` may be NULL.

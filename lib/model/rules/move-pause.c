@@ -8,6 +8,7 @@
 #define FREEZE_FIXED_USEC 300000U
 #define FILE_USEC 30U /* for three walks of the tree */
 #define READ_BYTES_PER_USEC 1000U
+#define ADOPT_READS 3U /* one for the copy, and two for the comparison */
 /* With an older machine, rsync searches the changed files, and sends them to this or another one.
  */
 #define SEARCH_BYTES_PER_USEC 400U
@@ -88,6 +89,8 @@ uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool b
 			usec += known(move_source(&surveys[i])->files) * FILE_USEC;
 		if (method == METHOD_RSYNC)
 			usec += final_pass_usec(&surveys[i], busy);
+		if (method == METHOD_ADOPT)
+			usec += ADOPT_READS * final_pass_usec(&surveys[i], true);
 	}
 	return usec + distance_usec(surveys, count);
 }
@@ -102,6 +105,8 @@ char *move_pause_text(const struct move_survey *surveys, size_t count)
 			? xstrdup(pause)
 			: xasprintf("%s (%s if every file is being written)", pause, busy);
 
+	if (count && surveys->original && move_source(surveys)->bytes < 0)
+		return NULL;
 	if (stops(surveys, count))
 		return xasprintf(
 			"estimated pause: %s, plus the time that the services need to stop "

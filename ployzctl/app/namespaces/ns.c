@@ -269,7 +269,7 @@ static void print_history(const struct ns_history *history)
 			stderr,
 			"rollbacks end at revision %lld; earlier manifests are no longer kept",
 			(long long)history->dropped + 1);
-	print_lacking(history, IMAGES_GONE, "a rollback is not possible");
+	print_lacking(history, IMAGES_GONE, "a rollback to those is not possible");
 	print_lacking(history, IMAGES_PULLED, "a rollback needs their registry");
 	if (failure_is_set(&history->oldest))
 		terminal_line(stderr, "ployzctl: cannot find the oldest manifest: %s; " NEXT_STATUS,

@@ -10,6 +10,7 @@ struct project_options {
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
+	bool accept_variables, accept_neighbours;
 	char *watch;
 	bool rollback;
 };
@@ -35,10 +36,14 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 #define NO_BUILD_OPTION                                 \
 	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
 	       "build nothing, and use the images that `image` names")
-#define NO_TAKE_OVER_OPTION                                     \
-	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL, \
-	       "ignore a Compose project of this name on the machines, and its data")
-static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, NO_TAKE_OVER_OPTION,
+#define TAKE_OVER_OPTIONS                                                                   \
+	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL,                             \
+	       "ignore a Compose project of this name on the machines, and its data"),      \
+		OPTION("accept-variables", CONFIG_BOOL, accept_variables, NULL,             \
+		       "take a project over although its containers have other variables"), \
+		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
+		       "take a project over although other containers use its networks")
+static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, TAKE_OVER_OPTIONS,
 					       CONFIG_END };
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
@@ -48,7 +53,7 @@ static const struct config_row deploy_rows[] = {
 	NO_BUILD_OPTION,
 	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
 	       "stop the Compose project of this name on a machine, and take its data"),
-	NO_TAKE_OVER_OPTION,
+	TAKE_OVER_OPTIONS,
 	OPTION("pull", CONFIG_BOOL, pull, NULL,
 	       "ask the registry for the images of all services, or of the named ones"),
 	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
@@ -105,6 +110,7 @@ static int plan_project(const struct project *project, bool explain, struct plan
 					      .digests = project->takeover.digests,
 					      .takeover = project->takeover.found };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
 
 	builds_assume(project, explain);
 	if (secrets_prepare(ctl, project->manifest, project->values.supplied, false, &failure) <
@@ -114,7 +120,30 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	compare_drop_unchanged(&project->values, &(*ret)->differences);
 	if (is_unnamed(&project->compose))
 		mistakes_check_unnamed(*ret, project->manifest);
-	return check_images(ctl, *ret);
+	code = check_images(ctl, *ret) ?: takeover_check_containers(project, explain, *ret);
+	return code ?: takeover_check_firewall(project, *ret);
+}
+
+/* Adds the obstacles to a takeover's copies to the plan. *ret stays NULL without a result. */
+static int measure_takeover(const struct project *project, struct plan *plan, struct moves **ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct takeover *found = project->takeover.found;
+
+	if (!found || !found->sources.count || plan->n_refusals ||
+	    moves_measure_takeover(project->ctl, plan, found, ret, &failure) == 0)
+		return 0;
+	return await_report(project->ctl, &failure);
+}
+
+static void print_shared_paths(const struct project *project, FILE *to)
+{
+	_cleanup_(strv_freep) char **lines =
+		shared_paths_lines(project->takeover.found, project->manifest);
+
+	fflush(stdout);
+	for (char **line = lines; line && *line; line++)
+		terminal_line(to, "%s", *line);
 }
 
 /* Returns the option that rules out a build, or NULL. */
@@ -133,6 +162,8 @@ static int read_project(struct project *project, const struct project_options *o
 
 	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
+	project->takeover.accepts_variables = options->accept_variables;
+	project->takeover.accepts_neighbours = options->accept_neighbours;
 	code = project_read(project, &options->files);
 	/* Each service then runs the image that its build would be tagged with. */
 	if (build_obstacle(options))
@@ -190,9 +221,11 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
-	const int code =
-		read_project(&project, command->options) ?: plan_project(&project, true, &plan);
+	_cleanup_(moves_freep) struct moves *moves = NULL;
+	int code = read_project(&project, command->options) ?: plan_project(&project, true, &plan);
 
+	if (!code && plan)
+		code = measure_takeover(&project, plan, &moves);
 	if (code || !plan)
 		return code;
 	free(steal(plan->digest));
@@ -201,10 +234,13 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 
 		plan->digest = versions_bind(&project.values, digest);
 	}
-	if (ctl->options.json)
-		session_json(&plan_schema, plan);
-	else
+	if (!ctl->options.json)
 		print_plan(&project, plan);
+	if (moves)
+		moves_show(ctl, moves);
+	else if (ctl->options.json)
+		session_json(&plan_schema, plan);
+	print_shared_paths(&project, ctl->options.json ? stderr : stdout);
 	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
 	       : plan->changes	? EXIT_NO
 				: EXIT_DONE;
@@ -238,6 +274,7 @@ static int supply(struct project *project, struct deploy_task *task,
 		  const struct project_options *options)
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
+	_cleanup_(moves_freep) struct moves *moves = NULL;
 	const bool dry_run = task->ctl->options.dry_run;
 	int code = 0;
 
@@ -248,6 +285,8 @@ static int supply(struct project *project, struct deploy_task *task,
 	code = plan_project(project, dry_run, &plan);
 	if (!code && plan && task->digest)
 		code = check_values(project, plan, task);
+	if (!code && plan && !dry_run)
+		code = measure_takeover(project, plan, &moves);
 	if (code || !plan)
 		return code;
 	if (plan->n_refusals)
@@ -255,7 +294,11 @@ static int supply(struct project *project, struct deploy_task *task,
 	code = deploy_task_check_sequence(task, plan);
 	if (code || dry_run)
 		return code;
+	if (moves && !task->ctl->options.json)
+		moves_print(moves, stderr);
 	code = takeover_check_search(project, plan) ?: mistakes_confirm(task, plan, false);
+	if (!code && !options->take_over)
+		print_shared_paths(project, stderr);
 	if (!code)
 		code = takeover_confirm(project);
 	if (code)
@@ -385,7 +428,10 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		code = check_images(ctl, task.plan);
 	if (task.committed)
 		record_store(&project.values);
-	return watch_run(&watch, &task, code);
+	code = watch_run(&watch, &task, code);
+	if (task.committed || (!code && ctl->options.dry_run))
+		print_shared_paths(&project, stderr);
+	return code;
 }
 
 /* --- convert */

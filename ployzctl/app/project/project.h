@@ -13,6 +13,7 @@
 /* What a first deploy knows of the Compose project that a machine runs under its name. */
 struct project_takeover {
 	bool is_requested, is_declined; /* by --take-over and --no-take-over */
+	bool accepts_variables, accepts_neighbours;
 	bool is_searched;
 	char **unsearched;		 /* the machines that have not answered */
 	char **older;			 /* those whose version prevents a search */
@@ -61,6 +62,7 @@ char *notes_hash(const struct project *project);
 
 #define NEXT_NO_TAKEOVER "to deploy without its data, add --no-take-over"
 
+void _printf_(3, 4) takeover_refuse(struct plan *plan, const char *hint, const char *format, ...);
 /* Whether the machines are asked for the project now. `head` may be NULL. */
 bool takeover_decide_search(const struct project_takeover *takeover, const struct head *head);
 /* Sets `found` and `unsearched` from the machines' answers. */
@@ -79,6 +81,22 @@ enum takeover_consent { TAKEOVER_PROCEEDS, TAKEOVER_ASKS, TAKEOVER_LACKS_CONSENT
 enum takeover_consent takeover_decide_consent(const struct project_takeover *takeover,
 					      bool has_terminal);
 
+/* --- takeover-successors.c (pure decision): compares the services with their originals. The
+ * judging functions add their refusals to the plan. */
+
+/* Returns the request for agentd's findings; the caller owns it. */
+struct project_ref *successors_request(const struct project *project);
+/* `findings` is NULL if the machine has an older version. */
+void successors_judge(const struct project *project, const struct takeover_findings *findings,
+		      struct plan *plan);
+
+/* --- takeover-neighbours.c (pure decision): the other containers of the project's machine */
+
+/* `fallback` is that object of routed's status, or NULL. Returns the lines that the operator must
+ * read before the plan; the caller owns them. */
+char **neighbours_judge(const struct project *project, const struct takeover_findings *findings,
+			const json_t *fallback, struct plan *plan);
+
 /* --- takeover.c: carries those decisions out, and prints their results */
 
 struct deploy_task;
@@ -88,11 +106,26 @@ int takeover_search(struct project *project);
 int takeover_prepare(struct project *project);
 /* Makes the task a takeover if there is a project; the task borrows from `project`. */
 int takeover_add(struct project *project, const char *image_option, struct deploy_task *task);
+/* Adds to the plan the refusals that follow from the containers on the project's machine. With
+ * `only_plans`, a key that may not take over gets a warning instead. */
+int takeover_check_containers(const struct project *project, bool only_plans, struct plan *plan);
 int takeover_check_search(const struct project *project, const struct plan *plan);
 void takeover_print(const struct project *project, FILE *to);
 /* Shows what the deploy takes, and asks, unless no consent is needed. */
 int takeover_confirm(const struct project *project);
 void takeover_clear(struct project_takeover *takeover);
+
+/* --- shared-paths.c (pure) */
+
+/* Returns the lines about the host paths that the originals share with the services, or NULL.
+ * `found` may be NULL. The caller owns the list. */
+char **shared_paths_lines(const struct takeover *found, const struct manifest *manifest);
+
+/* --- takeover-firewall.c */
+
+/* If Compose runs the project, adds a refusal to the plan for each kind of packet that its
+ * successor needs and a firewall drops. Prints the other results as warnings. */
+int takeover_check_firewall(const struct project *project, struct plan *plan);
 
 /* --- builder.c */
 

@@ -15,6 +15,16 @@ static void _printf_(2, 3) remark(struct project *project, const char *format, .
 	va_end(args);
 }
 
+void takeover_refuse(struct plan *plan, const char *hint, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	*array_add(plan->refusals, plan->n_refusals) =
+		(struct plan_refusal){ .message = xvasprintf(format, args), .hint = xstrdup(hint) };
+	va_end(args);
+}
+
 /* --- the search */
 
 bool takeover_decide_search(const struct project_takeover *takeover, const struct head *head)

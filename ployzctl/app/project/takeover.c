@@ -29,7 +29,7 @@ int takeover_search(struct project *project)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
-	const struct project_ref request = { (char *)project->compose.ns };
+	const struct project_ref request = { .ns = (char *)project->compose.ns };
 	struct ployzctl *ctl = project->ctl;
 
 	if (!takeover_decide_search(&project->takeover, project->head))
@@ -100,6 +100,46 @@ int takeover_add(struct project *project, const char *image_option, struct deplo
 	task->takeover = project->takeover.found;
 	task->digests = &project->takeover.digests;
 	task->hostnames = project->takeover.hostnames;
+	return 0;
+}
+
+static int check_neighbours(const struct project *project, const struct takeover_findings *findings,
+			    struct plan *plan)
+{
+	_cleanup_json_ json_t *status = NULL;
+	_cleanup_(strv_freep) char **lines = NULL;
+
+	if (findings->n_neighbours && await_status(project->ctl, project->takeover.found->machine,
+						   "routed", REQUEST_USEC, &status) < 0)
+		return await_report(project->ctl, NULL);
+	lines = neighbours_judge(project, findings, json_object_get(status, "fallback"), plan);
+	for (char **line = lines; line && *line; line++)
+		terminal_line(stderr, "%s", *line);
+	return 0;
+}
+
+int takeover_check_containers(const struct project *project, bool only_plans, struct plan *plan)
+{
+	const struct takeover *found = project->takeover.found;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(project_ref_freep) struct project_ref *request = NULL;
+	_cleanup_(takeover_freep) struct takeover *answer = NULL;
+
+	if (!found || !found->n_containers)
+		return 0;
+	request = successors_request(project);
+	if (await_machine(project->ctl, SUBJECT_AGENT_PROJECT, found->machine, request,
+			  REQUEST_USEC, (void *)&answer, &failure) < 0 &&
+	    (!only_plans || failure.cause != CAUSE_UNAUTHORISED))
+		return await_report(project->ctl, &failure);
+	if (answer)
+		successors_judge(project, answer->findings, plan);
+	if (answer && answer->findings)
+		return check_neighbours(project, answer->findings, plan);
+	terminal_line(
+		stderr,
+		"warning: cannot check the variables and the other containers on machine %s: %s",
+		found->machine, answer ? "it has an older version" : failure.message);
 	return 0;
 }
 

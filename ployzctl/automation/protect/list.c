@@ -160,24 +160,36 @@ static void add_store(const struct listing *l)
 		    xstrdup("see `ployzctl quorum show`"));
 }
 
-static void add_engines(const struct listing *l)
+static void add_stopping_engines(const struct listing *l, bool in_swarm, const char *next)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_free_ char *names = NULL;
 
 	for (size_t i = 0; i < l->status->n_observed; i++) {
 		const struct observed *o = &l->status->observed[i];
+		const json_t *engine = json_object_get(o->answer, "engine");
 
-		if (json_is_false(
-			    json_object_get(json_object_get(o->answer, "engine"), "live_restore")))
+		if (json_is_false(json_object_get(engine, "live_restore")) &&
+		    json_is_true(json_object_get(engine, "swarm")) == in_swarm)
 			strv_push(&machines, xstrdup(o->machine));
 	}
 	if (!machines)
 		return;
 	names = machines_phrase(machines);
-	add(l, "Docker", false, xasprintf("its restart stops the containers of %s", names),
-	    xstrdup("there, put `{\"live-restore\": true}` into /etc/docker/daemon.json beside its "
-		    "other settings, and run `systemctl reload docker`"));
+	add(l, "Docker", false,
+	    xasprintf("its restart stops the containers of %s%s", names,
+		      in_swarm ? ", and swarm mode permits no other setting" : ""),
+	    xstrdup(next));
+}
+
+/* agentd learns of a new swarm only at Docker's next start, and an older agentd never does. */
+static void add_engines(const struct listing *l)
+{
+	add_stopping_engines(l, true, "before an upgrade of Docker, move the replicas away with `ployzctl machine drain MACHINE`");
+	add_stopping_engines(l, false,
+			     "there, unless Docker is in a swarm, put `{\"live-restore\": true}` into "
+			     "/etc/docker/daemon.json beside its other settings, and run `systemctl "
+			     "reload docker`");
 }
 
 /* --- data */

@@ -102,20 +102,6 @@ static void record_names(struct compose *c)
 	node_set(c->manifest, "variables", names);
 }
 
-static void check_takeover(struct compose *c)
-{
-	const struct takeover *project =
-		c->usage.empty->count && c->get_takeover ? c->get_takeover(c->userdata) : NULL;
-
-	if (!project || !takeover_running(project))
-		return;
-	NODE_EACH (name, c->usage.empty)
-		compose_error(c, name,
-			      "variable %s is not set, but may have a value in the project that "
-			      "Compose runs" NEXT_SET,
-			      name->text, name->text);
-}
-
 void unset_check(struct compose *c)
 {
 	const bool may_lose = c->usage.unset->count || c->usage.files->count;
@@ -124,7 +110,6 @@ void unset_check(struct compose *c)
 	struct node *refused = node_new(c->origin, NODE_MAP);
 
 	record_names(c);
-	check_takeover(c);
 	if (!committed)
 		return;
 	for (char **name = committed->variables; name && *name; name++)

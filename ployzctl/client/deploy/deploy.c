@@ -123,8 +123,16 @@ int deploy_task_measure(struct deploy_task *task)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(moves_freep) struct moves *moves = NULL;
 
-	if (moves_measure(ctl, task->plan, origin, room_claim_of(task->verb), &moves, &failure) < 0)
+	if ((task->takeover ? moves_measure_takeover(ctl, task->plan, task->takeover, &moves, &failure)
+			    : moves_measure(ctl, task->plan, origin, room_claim_of(task->verb), &moves, &failure)) < 0)
 		return await_report(ctl, &failure);
+	if (!moves && task->plan->n_refusals)
+		return deploy_task_refuse(task, task->plan);
+	if (!moves) {
+		if (ctl->options.json)
+			session_json(&plan_schema, task->plan);
+		return 0;
+	}
 	moves_set_limit(moves, task->manifest, ctl->options.max_pause);
 	task->n_copies = moves_count(moves);
 	if (ctl->options.dry_run)
@@ -193,6 +201,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.takeover = task->takeover,
 		.no_port_check = task->no_port_check,
 		.hostnames = task->hostnames,
+		.builds = task->builds,
 		.restart_followers =
 			task->relocation || task->plan->followers || task->plan->unready_followers,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },

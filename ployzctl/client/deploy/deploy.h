@@ -45,6 +45,10 @@ struct moves;
  * for all copies. The caller owns *ret, which borrows `plan`. Returns like await_answer(). */
 int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
 		  enum room_claim claim, struct moves **ret, struct failure *failure);
+/* The same for a takeover, but an obstacle becomes a refusal of the plan. *ret is then not set,
+ * nor if the operator may not measure the project. */
+int moves_measure_takeover(struct ployzctl *ctl, struct plan *plan, struct takeover *takeover,
+			   struct moves **ret, struct failure *failure);
 void moves_free(struct moves *moves);
 DEFINE_CLEANUP(struct moves, moves_free);
 size_t moves_count(const struct moves *moves);
@@ -316,6 +320,7 @@ struct deploy_task {
 	char **pull;			 /* likewise */
 	bool no_port_check;		 /* likewise */
 	struct pairs hostnames;		 /* likewise */
+	char **builds;			 /* likewise */
 	struct failover_terms *failover; /* likewise */
 	struct takeover *takeover;	 /* likewise */
 	int64_t to;			 /* target revision of a rollback */

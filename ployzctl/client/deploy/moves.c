@@ -14,6 +14,7 @@ struct listing {
 
 struct moves {
 	const struct plan *plan;
+	struct takeover *takeover; /* may be NULL */
 	struct map listings; /* machine and namespace → struct listing */
 	struct move_survey *surveys;
 	size_t count;
@@ -43,7 +44,8 @@ static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct 
 	for (struct map_item *i = NULL; (i = map_next(&moves->listings, i));) {
 		const struct listing *listing = i->value;
 		const struct volume_list list = { (char *)listing->ns, listing->volumes,
-						  listing->volumes || listing->has_partial };
+						  listing->volumes || listing->has_partial,
+						  moves->takeover };
 
 		if (!listing->listed)
 			answers_ask(ctl, &answers, SUBJECT_COPY_LIST, listing->machine, &list,
@@ -98,13 +100,12 @@ static int ask_distances(struct ployzctl *ctl, struct moves *moves)
 	return 0;
 }
 
-int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
-		  enum room_claim claim, struct moves **ret, struct failure *failure)
+static int measure(struct ployzctl *ctl, struct moves *moves, const char *origin,
+		   enum room_claim claim, struct failure *failure)
 {
-	_cleanup_(moves_freep) struct moves *moves = xcalloc(1, sizeof(*moves));
+	const struct plan *plan = moves->plan;
 	int r;
 
-	moves->plan = plan;
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		move_add(plan, &plan->volumes[i], origin, NULL, &moves->surveys, &moves->count);
 	for (size_t i = 0; i < moves->count; i++) {
@@ -127,12 +128,44 @@ int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *ori
 		if (claim != CLAIM_ORDINARY)
 			survey->claim = claim;
 	}
-	r = move_check(moves->surveys, moves->count, failure);
+	return move_check(moves->surveys, moves->count, failure) ?: ask_distances(ctl, moves);
+}
+
+int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
+		  enum room_claim claim, struct moves **ret, struct failure *failure)
+{
+	_cleanup_(moves_freep) struct moves *moves = xcalloc(1, sizeof(*moves));
+	int r;
+
+	moves->plan = plan;
+	r = measure(ctl, moves, origin, claim, failure);
 	if (r == 0)
-		r = ask_distances(ctl, moves);
-	if (r < 0)
+		*ret = steal(moves);
+	return r;
+}
+
+int moves_measure_takeover(struct ployzctl *ctl, struct plan *plan, struct takeover *takeover,
+			   struct moves **ret, struct failure *failure)
+{
+	_cleanup_(moves_freep) struct moves *moves = xcalloc(1, sizeof(*moves));
+	int r;
+
+	*moves = (struct moves){ .plan = plan, .takeover = takeover };
+	r = measure(ctl, moves, NULL, CLAIM_ORDINARY, failure);
+	if (r == 0)
+		*ret = steal(moves);
+	if (r == 0 || failure->code != FAILURE_REFUSED)
 		return r;
-	*ret = steal(moves);
+	/* A key without the right to take over still gets the rest of the plan. */
+	if (failure->cause == CAUSE_UNAUTHORISED)
+		terminal_line(stderr, "warning: the room for the takeover is not checked: %s",
+			      failure->message);
+	else
+		*array_add(plan->refusals, plan->n_refusals) =
+			(struct plan_refusal){ .message = xstrdup(failure->message),
+					       .hint = xstrdup(failure->hint),
+					       .complete = true };
+	failure_clear(failure);
 	return 0;
 }
 
@@ -200,9 +233,11 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 					     ? xstrdup("unknown")
 					     : size_human((uint64_t)move_room(survey));
 
+	if (survey->original && copy->bytes < 0)
+		return;
 	terminal_line(to,
 		      "volume %s/%s %s %s machine %s%s%s: %s in %llu file%s; free space there: %s",
-		      survey->ns, survey->volume, actions[survey->role], here ? "on" : "from",
+		      survey->ns, survey->volume, actions[survey->original ? ROLE_BRANCH : survey->role], here ? "on" : "from",
 		      survey->from, here ? "" : " to ", here ? "" : survey->to, size,
 		      (unsigned long long)known(copy->files), copy->files == 1 ? "" : "s", space);
 }

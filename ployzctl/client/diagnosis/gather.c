@@ -120,8 +120,8 @@ static void ask_all(struct status *status, struct requests *requests)
 					      .verifies_standbys = true };
 	workload_begin(&status->workload);
 	if (status->doctor && !status->skips_firewalls)
-		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
-				 usec);
+		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines,
+				 &(struct firewall_request){ .purpose = FIREWALL_FOR_DOCTOR }, usec);
 	if (asks_only_daemons(status)) {
 		answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes,
 				 usec);
@@ -132,9 +132,9 @@ static void ask_all(struct status *status, struct requests *requests)
 	if (has_tls(status->snapshot))
 		answers_ask(ctl, &requests->certificates, SUBJECT_CERT_LIST, ctl->machine, NULL,
 			    usec);
-	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine, NULL, usec);
+	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine, &(struct lease_list_request){ status->present }, usec);
 	answers_ask(ctl, &requests->usage, SUBJECT_STORE_USAGE, ctl->machine,
-		    &(struct store_usage_request){ .brief = is_brief(status) }, usec);
+		    &(struct store_usage_request){ .brief = is_brief(status), .namespaces = status->present }, usec);
 	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes, usec);
 }
 
@@ -250,6 +250,11 @@ static void take_trial(struct status *status, const struct machine_answer *answe
 		pairs_add(&status->untested, machine,
 			  report ? report->untested : "its agentd does not answer this request");
 		return;
+	}
+	if (strv_count(report->unreached)) {
+		_cleanup_free_ char *gap = firewall_report_gap(report);
+
+		pairs_add(&status->untested, machine, gap);
 	}
 	for (char **silent = report->silent; silent && *silent; silent++)
 		if (status_reaches(status, machine, *silent))

@@ -249,6 +249,18 @@ static const char *store_version(const struct quorum_plan *plan)
 	return NULL;
 }
 
+/* With `init`, the hosts include the first member, whose firewall may be why a join has failed. */
+static void try_firewalls(const struct remote *remote)
+{
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		if (remote->hosts[i].facts.machine && !failure_is_set(&remote->hosts[i].failure))
+			strv_push_unique(&machines, xstrdup(remote->hosts[i].facts.machine));
+	if (!remote->ctl->signalled)
+		firewall_try(remote->ctl, machines);
+}
+
 int add_hosts(struct remote *remote)
 {
 	int code;
@@ -259,6 +271,7 @@ int add_hosts(struct remote *remote)
 		add_batch(remote, remote->hosts + i, MIN2(remote->n_hosts - i, REMOTE_PARALLEL));
 	code = remote_report(remote);
 	print_store(remote);
+	try_firewalls(remote);
 	return code;
 }
 

@@ -134,6 +134,8 @@ static int check_disks(_unused_ struct setup *setup, struct failure *failure)
 
 /* --- the network */
 
+#define GATEWAY "the gateway"
+
 /* An address with a host name is not checked; name resolution is left to the server. */
 static int check_port(const char *text, int type, const char *user, const char *alternative,
 		      struct failure *failure)
@@ -150,8 +152,8 @@ static int check_port(const char *text, int type, const char *user, const char *
 	if (r != -EADDRINUSE)
 		return failure_set(failure, FAILURE_REFUSED, alternative,
 				   "cannot listen on %s for %s: %s", text, user, strerror(-r));
-	hint = xasprintf("stop that program (find it with `ss -lntup sport %s`), or %s", port,
-			 alternative);
+	hint = xasprintf("stop that program (find it with `ss -lntup sport %s`), or %s%s", port,
+			 alternative, streq(user, GATEWAY) ? "; " NEXT_KEEP_PROXY : "");
 	return failure_set(failure, FAILURE_REFUSED, hint,
 			   "cannot listen on %s port %s for %s: another program is using the port",
 			   type == SOCK_DGRAM ? "UDP" : "TCP", port + 1, user);
@@ -165,8 +167,8 @@ static int check_ipv6_port(const struct site_config *settings, struct failure *f
 
 	if (access("/proc/sys/net/ipv6", F_OK) < 0)
 		return 0;
-	return check_port(address, SOCK_STREAM, "the gateway",
-			  "choose another address with --gateway", failure);
+	return check_port(address, SOCK_STREAM, GATEWAY, "choose another address with --gateway",
+			  failure);
 }
 
 /* A container keeps its port until a deploy takes its project over. */
@@ -178,14 +180,16 @@ static int check_gateway(struct setup *setup, struct failure *failure)
 	if (boolean_parse(settings->gateway_wait) > 0)
 		return 0;
 	for (char **address = settings->gateway_http; r >= 0 && *address; address++) {
-		r = check_port(*address, SOCK_STREAM, "the gateway",
+		r = check_port(*address, SOCK_STREAM, GATEWAY,
 			       "choose another address with --gateway", failure);
 		if (r >= 0 || settings->gateway_wait || !engine_publishes(setup, *address))
 			continue;
 		failure_clear(failure);
 		terminal_line(stderr,
 			      "note: a container has port %s, and keeps it; the gateway waits "
-			      "until `ployzctl deploy` takes its Compose project over",
+			      "until `ployzctl deploy` takes its Compose project over; if it is a "
+			      "proxy for other projects, "
+			      "`ployzctl plan` prints the steps that keep it",
 			      strrchr(*address, ':') + 1);
 		*array_add(setup->changes.list, setup->changes.count) =
 			(struct step){ STEP_SET, "gateway-wait", "yes" };

@@ -1,5 +1,5 @@
 /* Adds Ployz's rules to ufw or firewalld, and removes them again. A rule that the operator has
- * already made is neither changed nor removed. */
+ * already made is neither changed nor removed. Any other firewall is only tested. */
 #include <unistd.h>
 
 #include "lib/model/cluster/firewall.h"
@@ -253,4 +253,30 @@ int firewall_remove(struct setup *setup, const char *rule, struct failure *failu
 		    ? result_of(run(setup, rule, " allow ", " delete allow ", ""), true, failure)
 		    : remove_firewalld(setup, rule, failure);
 	return r < 0 ? r : record(rule, false, failure);
+}
+
+/* --- the trial */
+
+void firewall_try(struct ployzctl *ctl, char *const *machines)
+{
+	const struct firewall_request request = { .purpose = FIREWALL_FOR_SETUP };
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+
+	if (await_machines(ctl, SUBJECT_AGENT_FIREWALL, machines, &request, REQUEST_USEC,
+			   &answers) < 0)
+		return;
+	for (size_t i = 0; i < answers.count; i++) {
+		const struct machine_answer *answer = &answers.items[i];
+		const struct firewall_report *report = answer->value;
+		_cleanup_free_ char *gap =
+			report ? firewall_report_gap(report) : xstrdup(answer->failure.message);
+
+		for (size_t j = 0; report && j < report->found.n_problems; j++)
+			terminal_line(stderr, "warning: on machine %s, %s; there, %s", answer->machine,
+				      report->found.problems[j].what,
+				      report->found.problems[j].next ?: "run `ployzctl doctor`");
+		if (gap)
+			terminal_line(stderr, "warning: cannot test the firewall of machine %s: %s",
+				      answer->machine, gap);
+	}
 }

@@ -62,7 +62,7 @@ static void check_gateway_port(const struct remote *remote, struct host *host)
 	    strv_contains(host->facts.container_ports, hex))
 		return;
 	hint = xasprintf("stop that program (find it there with `ss -lntp sport :%d`), or choose "
-			 "another port with --gateway",
+			 "another port with --gateway; " NEXT_KEEP_PROXY,
 			 (int)port);
 	failure_set(&host->failure, FAILURE_REFUSED, hint,
 		    "cannot add %s: another program is using port %d", host->label, (int)port);

@@ -45,6 +45,8 @@ static int init(struct setup *setup, const char *cluster, char *const *hosts)
 	code = setup_run(setup);
 	if (code)
 		return code;
+	if (plan_starts(setup))
+		firewall_try(setup->ctl, (char *const *)ARGV(setup->ctl->local));
 	if (setup->ctl->options.json) {
 		setup_print_json(setup, json_pack("{s:s}", "cluster", cluster));
 		return EXIT_DONE;

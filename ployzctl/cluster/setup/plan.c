@@ -32,7 +32,7 @@ void steps_clear(struct steps *steps)
 /* --- options and settings */
 
 /* Converts --gateway to a value for `gateway-http`, which the caller owns. Returns NULL if the
- * option is invalid. */
+ * option is no address. */
 static char *gateway_value(const char *option)
 {
 	_cleanup_free_ char *text = NULL;
@@ -59,7 +59,8 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 	    (!str_starts(engine, "unix:///") || strpbrk(engine, "# \t\r\n")))
 		return failure_set(failure, FAILURE_INVALID, "use docker, podman or unix:///PATH",
 				   "cannot use --engine '%s': not a container engine", engine);
-	if (options->gateway && address_parse_listen(options->gateway, HTTP_PORT, &address) < 0)
+	if (options->gateway && !streq(options->gateway, GATEWAY_WAIT) &&
+	    address_parse_listen(options->gateway, HTTP_PORT, &address) < 0)
 		return failure_set(failure, FAILURE_INVALID,
 				   "use a value such as 192.0.2.1, 192.0.2.1:8080 or :8080",
 				   "cannot use --gateway '%s': not an address", options->gateway);
@@ -140,6 +141,8 @@ int plan_settings(struct setup *setup, struct failure *failure)
 
 	if (r >= 0)
 		r = set(setup, "gateway-http", &settings->gateway_http[0], gateway, failure);
+	if (r >= 0 && streq(options->gateway, GATEWAY_WAIT))
+		r = set(setup, "gateway-wait", &settings->gateway_wait, "yes", failure);
 	if (r >= 0)
 		r = set(setup, "gateway-ipv6", &settings->gateway_ipv6, ipv6_value(&setup->survey),
 			failure);

@@ -11,6 +11,9 @@
 #include "ployzctl/cluster/setup/process.h"
 
 /* Paths used by the systemd units. */
+#define GATEWAY_WAIT "wait" /* the value of --gateway that sets `gateway-wait` */
+#define PROXY_GUIDE "\"Keep an existing proxy\" in the manual"
+#define NEXT_KEEP_PROXY "to keep a proxy, add `--gateway " GATEWAY_WAIT "` and follow " PROXY_GUIDE
 #define SETUP_ETC "/etc/ployz"
 #define SETUP_STATE "/var/lib/ployz"
 #define SETUP_RUN "/run/ployz"
@@ -43,7 +46,7 @@ struct setup_options {
 	{ "engine", CONFIG_STRING, offsetof(struct setup_options, engine), NULL, "ENGINE", \
 	  "docker, podman or unix://PATH; by default, the installed engine", 0, 0 }, \
 	{ "gateway", CONFIG_STRING, offsetof(struct setup_options, gateway), NULL, "ADDR", \
-	  "ADDRESS[:PORT] where the gateway accepts HTTP; by default, *:80", 0, 0 }, \
+	  "ADDRESS[:PORT] where the gateway accepts HTTP; by default, *:80; or wait", 0, 0 }, \
 	{ "name", CONFIG_STRING, offsetof(struct setup_options, name), NULL, "NAME", \
 	  "name of this machine; by default, the host name", 0, 0 }, \
 	{ "config", CONFIG_STRING, offsetof(struct setup_options, config), SETUP_CONFIG, "FILE", \
@@ -171,6 +174,8 @@ int firewall_read_added(char ***ret, struct failure *failure);
 /* Both keep SETUP_RULES up to date. Their failure messages contain only the reason. */
 int firewall_add(struct setup *setup, const char *rule, struct failure *failure);
 int firewall_remove(struct setup *setup, const char *rule, struct failure *failure);
+/* Has the machines test their firewalls, and prints a warning with the rule for what they drop. */
+void firewall_try(struct ployzctl *ctl, char *const *machines);
 
 /* --- steps.c */
 /* Describes a step, as in "start docker.service". The caller owns the result. */

@@ -406,6 +406,7 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 			  .digests = &restoration->digests,
 			  .references = &restoration->references,
 			  .hostnames = hostnames,
+			  .builds = restoration->saved->head->builds,
 			  .backup = restoration->catalogue->id,
 			  .approved = true,
 			  .plan_seq = restoration->sequence },

@@ -175,7 +175,7 @@ const struct output outputs[] = {
 	{ "ps", { &instance_output } },
 	{ "top", { &usage_output, &route_usage_output } },
 	{ "logs", { &progress_schema, &failed_request_output } },
-	{ "plan", { &plan_schema } },
+	{ "plan", { &plan_output } },
 	{ "deploy", { PLANNED, &watch_result_schema } },
 	{ "rollback", { PLANNED } },
 	{ "restart", { PLANNED } },

@@ -120,6 +120,18 @@ ok 'another user builds and deploys' as_user deploy
 as_user cp web:/page own
 is "$(stat -c %U own) $(cat own)" 'nobody again' 'and owns the files'
 
+# --- Colima, whose virtual machine has Docker's socket at the usual path, and the agent's socket only on request
+in_engine=/proc/$(cat "$station/run/dockerd.pid")/root
+printf '#!/bin/sh\necho Darwin\n' >"$station/bin/uname"
+chmod +x "$station/bin/uname"
+ln -s "$station/run/docker.sock" "$in_engine/run/docker.sock" || bail 'cannot link the socket'
+ok 'the client runs without a forwarded agent' ctl version
+mkdir "$in_engine/run/host-services" && ln -s "$station/run/agent" "$in_engine/run/host-services/ssh-auth.sock"
+chown -R root "$station_home"
+ok 'and signs in with one that is forwarded' ctl ps
+ok 'the trial leaves no container' within 30 none_left
+rm -r "$station/bin/uname" "$in_engine/run/docker.sock" "$in_engine/run/host-services"
+
 # --- Docker Desktop, as a client that prints its arguments
 cat >"$station/bin/docker" <<'END'
 #!/bin/sh

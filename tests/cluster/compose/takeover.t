@@ -36,8 +36,8 @@ like "$(ployzctl plan 2>&1)" 'db-data on m1: gets the data of wiki_db_data' 'the
 like "$(ployzctl plan --no-take-over 2>&1)" 'db-data on m.: new, empty' 'unless it is to be ignored'
 is "$({ ployzctl plan; ployzctl plan --no-take-over; } 2>&1 | grep '^digest' | uniq -d)" '' 'an approval covers only one of both'
 # shellcheck disable=SC2016 # a variable of Compose
-echo 'services: {my_db: {environment: {PW: "${FORGOTTEN}"}}}' >unset.yaml
-like "$(ployzctl plan -f compose.yaml -f unset.yaml 2>&1)" 'FORGOTTEN is not set, but may have a value' 'a missing .env is refused'
+echo 'services: {my_db: {environment: {SAY: "${FORGOTTEN}"}}}' >unset.yaml
+like "$(ployzctl plan -f compose.yaml -f unset.yaml 2>&1)" 'would not get the values .*: SAY;' 'a missing .env is refused'
 echo 'services: {my_db: {volumes: !reset []}}' >less.yaml
 like "$(ployzctl plan -f compose.yaml -f less.yaml 2>&1)" 'no service mounts wiki_db_data.*volume adopt' 'data that stays behind is named'
 run ployzctl deploy --yes </dev/null

@@ -131,7 +131,7 @@ gets_tags m1 preview ''
 gets_tags m2 preview ''
 case_result 'it deletes the uploaded build of a removed namespace'
 succeeds ns history shop
-said 'no machine has the images of revisions 3 to 4, so a rollback is not possible'
+said 'no machine has the images of revisions 3 to 4, so a rollback to those is not possible'
 case_result 'ns history names the revisions without images'
 
 # --- the reserve
@@ -166,7 +166,7 @@ has_free "$reserve" || wrong "$(free_mib) MiB are free"
 case_result 'with a budget, a pull gets the room of old images' "$work/out"
 
 pulls 0 small
-must within 30 api m1 DELETE "/images/$registry/site:next"
+must within 30 api m1 DELETE "/images/$(api m1 GET "/images/$registry/site:next/json" | jq -r .Id)?force=1"
 disk_leave "$disk" $((reserve + 20))
 pulls 6 next
 said 'of the disk must stay free'

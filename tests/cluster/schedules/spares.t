@@ -61,7 +61,10 @@ succeeds image prune --keep 1 --yes
 are_on m3
 case_result 'a deploy makes the spares, and a prune keeps them' "$work/out"
 
-engine_of m3 DELETE /images/idle:1 || wrong 'cannot delete a spare'
+delete_spare() {
+	DOCKER_HOST=unix://$lab/m3/run/docker.sock engine_image_rm "$1:1"
+}
+delete_spare idle || wrong 'cannot delete a spare'
 succeeds heal --dry-run
 is "$(count_notes)" 1 'doctor notes a missing spare'
 succeeds --json heal
@@ -77,7 +80,7 @@ case_result 'the drain of a machine that only has spares replaces them' "$work/o
 
 succeeds machine activate m3
 for service in $services; do
-	engine_of m3 DELETE "/images/$service:1" || wrong 'cannot delete a spare'
+	delete_spare "$service" || wrong 'cannot delete a spare'
 done
 succeeds machine drain m4 --no-move
 succeeds machine rm m4 --yes

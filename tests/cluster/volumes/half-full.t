@@ -36,6 +36,8 @@ healthy_instance() {
 	engine_has m1 | grep shop.healthy
 }
 
+# A standby then need not leave a tenth of the disk.
+export PLOYZ_DISK_AMPLE=1M
 pool=$ENGINE_TMPDIR/pool
 pool_make btrfs "$pool" 128M
 for machine in m1 m2; do
@@ -59,10 +61,9 @@ succeeds offsite set "$ENGINE_TMPDIR/repository" --recovery-file "$work/recovery
 succeeds offsite backup
 case_result 'a backup uses the room of another machine' "$work/out"
 
-disk_leave_spare "$lab/m1/engine" 115
+disk_leave "$lab/m1/engine" 115
 succeeds volume standby shop/data --on m1
 said 'but not for a refresh'
-disk_leave "$lab/m1/engine" 115
 fault kill m2
 within 90 is_unlisted m2 || bail 'm2 is not missed'
 commits migrate shop/data --from-standby --yes

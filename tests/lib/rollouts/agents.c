@@ -322,7 +322,7 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 	struct sim_lock *lock = &a->locks[world_namespace(command->ns)];
 	struct agent_prepared *prepared;
 	struct agent_listed *listed;
-	const bool is_takeover = subject == SUBJECT_AGENT_TAKEOVER || subject == SUBJECT_COPY_ADOPT;
+	const bool is_takeover = subject == SUBJECT_AGENT_TAKEOVER || project_copies_with(subject);
 	bool needs_lock = subject == SUBJECT_AGENT_START || subject == SUBJECT_AGENT_DRAIN ||
 			  subject == SUBJECT_AGENT_STOP || subject == SUBJECT_AGENT_RESUME ||
 			  is_takeover;
@@ -332,7 +332,7 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 		return NULL;
 	}
 	if (subject == SUBJECT_COPY_LIST)
-		return codec_new(&volume_listed_schema);
+		return w->options.takeover ? project_list(w, request) : codec_new(&volume_listed_schema);
 	if (subject != SUBJECT_AGENT_LIST && refuses(w, a, command, needs_lock, failure))
 		return NULL;
 	if (is_takeover && !store_head(w, command->ns)->head->open) {
@@ -342,11 +342,11 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 	if (is_takeover && a != &w->agents[0])
 		world_violation(w, "machine %s got the command %s, and has no Compose project",
 				a->name, subject_verb(subject));
+	if (project_copies_with(subject))
+		return project_copy_step(w, subject, request);
 	switch (subject) {
 	case SUBJECT_AGENT_TAKEOVER:
 		return project_takeover(w, request, failure);
-	case SUBJECT_COPY_ADOPT:
-		return project_adopt(w, request);
 	case SUBJECT_COPY_REMOVE:
 		world_violation(w, "deploy %s has removed a volume", command->deploy);
 		return codec_new(&volume_step_schema);

@@ -10,14 +10,16 @@ static bool is_committed(const struct world *w)
 	return entry && entry->head->n_services;
 }
 
-/* Returns the copy if it is complete and has the data of its source, and otherwise NULL. */
+/* Returns the copy if it has all data of its source and would keep its writes after a failure,
+ * and otherwise NULL. */
 static const struct sim_copy *complete_copy(const struct world *w, const struct pair *source,
 					    int64_t generation)
 {
 	const struct sim_copy *copy = project_copy(w, source->key, generation);
 
-	return copy && copy->complete_at <= w->now && streq(copy->source, source->value) ? copy
-											 : NULL;
+	if (!copy || copy->disposable || copy->complete_at > w->now)
+		return NULL;
+	return streq(copy->source, source->value) ? copy : NULL;
 }
 
 void check_started(struct world *w, const struct agent_start *order)

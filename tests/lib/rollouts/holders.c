@@ -193,8 +193,8 @@ static void copy_request(struct flight *f, const void *request)
 	if (f->subject == SUBJECT_ROUTED_APPLIED || f->subject == SUBJECT_DNSD_APPLIED ||
 	    f->subject == SUBJECT_ROUTED_DRAINED || f->subject == SUBJECT_PEERS)
 		return;
-	if (f->subject == SUBJECT_AGENT_TAKEOVER || f->subject == SUBJECT_COPY_ADOPT ||
-	    (f->subject == SUBJECT_AGENT_START && f->world->options.takeover)) {
+	if (f->subject == SUBJECT_AGENT_TAKEOVER || project_copies_with(f->subject) ||
+	    ((f->subject == SUBJECT_AGENT_START || f->subject == SUBJECT_COPY_LIST) && f->world->options.takeover)) {
 		f->whole = codec_copy(subjects[f->subject].request, request);
 		return;
 	}

@@ -138,31 +138,125 @@ void *project_takeover(struct world *w, const struct takeover_order *order, stru
 			NULL);
 }
 
-void *project_adopt(struct world *w, const struct volume_order *order)
-{
-	struct sim_project *p = &w->project;
-	const struct sim_copy *copy = project_copy(w, order->volume, order->generation);
-	struct sim_copy *made = NULL;
+/* --- copies */
 
-	if (copy && !streq(copy->deploy, order->command.deploy))
-		return step_new(VOLUME_STEP_FAILED, "another deploy has made this copy");
-	if (copy)
-		return step_new(w->now < copy->complete_at ? VOLUME_STEP_RUNNING : VOLUME_STEP_DONE,
-				NULL);
-	if (p->state != PROJECT_STOPPED)
-		return step_new(VOLUME_STEP_FAILED, "a running container mounts the source");
-	if (w->options.project_fault == PROJECT_CANNOT_COPY && p->n_copies)
-		return step_new(VOLUME_STEP_FAILED, "no space left on device");
-	made = array_add(p->copies, p->n_copies);
+void *project_list(const struct world *w, const struct volume_list *request)
+{
+	struct volume_listed *listed = codec_new(&volume_listed_schema);
+	const struct takeover *takeover = w->options.adopts ? NULL : request->takeover;
+
+	for (size_t i = 0; takeover && i < takeover->sources.count; i++)
+		*array_add(listed->sources, listed->n_sources) =
+			(struct volume_copy){ .ns = xstrdup(request->ns),
+					      .volume = xstrdup(takeover->sources.items[i].key),
+					      .generation = 1,
+					      .bytes = 1000 };
+	return listed;
+}
+
+static struct sim_copy *add_copy(struct sim_project *p, const struct volume_order *order)
+{
+	struct sim_copy *made = array_add(p->copies, p->n_copies);
+
 	*made = (struct sim_copy){ .generation = order->generation,
 				   .opened = (uint64_t)order->command.opened,
 				   .runs = p->runs,
 				   .disposable = order->disposable,
-				   .complete_at = w->now + 1 + world_random(w, CHANGE_USEC) };
+				   .complete_at = UINT64_MAX };
 	strcpy(made->volume, order->volume);
 	strcpy(made->source, order->source ?: "");
 	strcpy(made->deploy, order->command.deploy);
+	return made;
+}
+
+/* Returns why a source cannot be read for the last time, or NULL. */
+static const char *final_obstacle(const struct world *w, const char *volume)
+{
+	if (w->project.state != PROJECT_STOPPED)
+		return "a running container mounts the source";
+	if (w->options.project_fault == PROJECT_CANNOT_COPY && streq(volume, "uploads"))
+		return "no space left on device";
+	return NULL;
+}
+
+static struct volume_step *adopt(struct world *w, const struct volume_order *order)
+{
+	const struct sim_copy *copy = project_copy(w, order->volume, order->generation);
+	const char *obstacle = final_obstacle(w, order->volume);
+
+	if (copy)
+		return step_new(w->now < copy->complete_at ? VOLUME_STEP_RUNNING : VOLUME_STEP_DONE,
+				NULL);
+	if (obstacle)
+		return step_new(VOLUME_STEP_FAILED, obstacle);
+	add_copy(&w->project, order)->complete_at = w->now + 1 + world_random(w, CHANGE_USEC);
 	return step_new(VOLUME_STEP_RUNNING, NULL);
+}
+
+/* The token is the generation of the copy. */
+static struct volume_step *receive(struct world *w, const struct volume_order *order)
+{
+	struct volume_step *step = step_new(VOLUME_STEP_DONE, NULL);
+
+	if (!project_copy(w, order->volume, order->generation))
+		add_copy(&w->project, order);
+	step->ticket = codec_new(&ticket_schema);
+	step->ticket->address = xstrdup("m1:1");
+	step->ticket->token = xasprintf("%lld", (long long)order->generation);
+	return step;
+}
+
+static struct volume_step *send_pass(struct world *w, const struct volume_send *send)
+{
+	struct sim_copy *copy = (struct sim_copy *)project_copy(w, send->volume,
+								strtoll(send->ticket.token, NULL, 10));
+	const char *obstacle = send->final ? final_obstacle(w, send->volume) : NULL;
+
+	if (!copy || obstacle)
+		return step_new(VOLUME_STEP_FAILED, obstacle ?: "the ticket is not valid");
+	w->project.early_passes += w->project.state == PROJECT_RUNS;
+	if (send->final && !copy->has_final_pass) {
+		copy->has_final_pass = true;
+		copy->runs = w->project.runs;
+		strcpy(copy->source, send->source ?: "");
+	}
+	return step_new(VOLUME_STEP_DONE, NULL);
+}
+
+static struct volume_step *confirm(struct world *w, const struct volume_order *order)
+{
+	struct sim_copy *copy = (struct sim_copy *)project_copy(w, order->volume, order->generation);
+	struct volume_step *step = step_new(VOLUME_STEP_DONE, NULL);
+	const bool is_complete = order->origin || (copy && copy->has_final_pass);
+
+	step->digest = xstrdup(is_complete ? "complete" : "partial");
+	if (!order->origin && is_complete)
+		copy->complete_at = MIN2(copy->complete_at, w->now);
+	return step;
+}
+
+bool project_copies_with(enum subject_id subject)
+{
+	return subject == SUBJECT_COPY_ADOPT || subject == SUBJECT_COPY_RECEIVE ||
+	       subject == SUBJECT_COPY_SEND || subject == SUBJECT_COPY_CONFIRM ||
+	       subject == SUBJECT_COPY_ABORT;
+}
+
+void *project_copy_step(struct world *w, enum subject_id subject, const void *request)
+{
+	const struct volume_order *order = request;
+	const struct sim_copy *copy = NULL;
+
+	if (subject == SUBJECT_COPY_SEND)
+		return send_pass(w, request);
+	if (subject == SUBJECT_COPY_ABORT)
+		return step_new(VOLUME_STEP_DONE, NULL);
+	copy = order->origin ? NULL : project_copy(w, order->volume, order->generation);
+	if (copy && !streq(copy->deploy, order->command.deploy))
+		return step_new(VOLUME_STEP_FAILED, "another deploy has made this copy");
+	if (subject == SUBJECT_COPY_CONFIRM)
+		return confirm(w, order);
+	return subject == SUBJECT_COPY_ADOPT ? adopt(w, order) : receive(w, order);
 }
 
 /* --- heads */
@@ -173,11 +267,12 @@ static bool has_ended(const struct log_entry *entry, const char *deploy, uint64_
 	       !(entry->head->open && streq(entry->head->open->deploy, deploy));
 }
 
+/* agentd keeps a copy on which a container has run as a replaced one, which is not simulated. */
 static bool is_discarded(const struct log_entry *entry, const struct sim_copy *copy)
 {
 	const struct head_volume *record = head_volume(entry->head, copy->volume, NULL);
 
-	return copy->disposable && has_ended(entry, copy->deploy, copy->opened) &&
+	return has_ended(entry, copy->deploy, copy->opened) &&
 	       !(record && record->generation == copy->generation);
 }
 

@@ -87,7 +87,8 @@ struct sim_copy {
 	char volume[16], source[32], deploy[16];
 	int64_t generation;
 	uint64_t opened, complete_at;
-	int runs; /* of the project, when the copy began */
+	int runs; /* of the project, when the copy or its final pass began */
+	bool has_final_pass;
 	bool disposable;
 };
 struct sim_project {
@@ -98,6 +99,7 @@ struct sim_project {
 	bool returns;
 	bool has_intruder;  /* a test has started the originals as another program would */
 	bool was_restarted; /* the check before the commit has found them running */
+	int early_passes;   /* while the originals ran */
 	struct sim_copy *copies;
 	size_t n_copies;
 };
@@ -140,6 +142,7 @@ struct options {
 	bool fails; /* candidates do not become ready */
 	int replicas;
 	bool takeover; /* each deploy takes the Compose project over; the log must begin empty */
+	bool adopts;   /* the project's machine has an older version, which makes no passes */
 	enum project_fault project_fault;
 	const struct phase_row *table; /* NULL: phases */
 };
@@ -209,10 +212,13 @@ struct takeover *project_describe(const struct world *world);
 const struct sim_copy *project_copy(const struct world *world, const char *volume,
 				    int64_t generation);
 void project_start(struct world *world);
-/* These answer agentd.takeover and agentd.volume.adopt, as agent_answer() does. */
+/* Whether project_copy_step() answers this subject. */
+bool project_copies_with(enum subject_id subject);
+/* These answer agentd.takeover and the requests about volumes, as agent_answer() does. */
 void *project_takeover(struct world *world, const struct takeover_order *order,
 		       struct failure *failure);
-void *project_adopt(struct world *world, const struct volume_order *order);
+void *project_copy_step(struct world *world, enum subject_id subject, const void *request);
+void *project_list(const struct world *world, const struct volume_list *request);
 /* Carries out the outcome that the head shows. */
 void project_settle(struct world *world);
 

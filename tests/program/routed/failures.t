@@ -169,6 +169,8 @@ is "$(sums next)" '[0,0,0]' 'the next user of the backend inherits nothing'
 # --- The access log.
 
 end_pid "$routed_pid" 30
+# HAProxy reports its age in whole seconds, so it must be a second older than routed to count as older.
+sleep 1
 routed_more=--gateway-access-log
 routed_start
 within 30 is_applied

@@ -46,7 +46,7 @@ static void add_container(struct words *words, char **parts)
 	words->containers[model->n_containers++] =
 		(struct filter_container){ parts[0], parts[1], address, local, false };
 	if (parts[3])
-		words->links[model->n_links++] = (struct filter_link){ atoi(parts[3]), address };
+		words->links[model->n_links++] = (struct filter_link){ atoi(parts[3]), address, NULL };
 }
 
 static void add_word(struct words *words, const char *word)
@@ -293,6 +293,8 @@ static void test_mesh(void)
 	"insert rule ip filter FORWARD iifname \"ployz0\" oifname \"wg\" counter accept " \
 	"comment \"ployz: ployz0 to wg\"\n"
 
+static const struct forward_links forwarded = { "ployz0", "wg", "10.101.1.0/24" };
+
 /* The rules in the chain of the engine's firewall. */
 static void test_forward(void)
 {
@@ -314,10 +316,23 @@ static void test_forward(void)
 		_cleanup_free_ char *text = xasprintf("{\"nftables\":[%s]}", rows[i].rules);
 		_cleanup_json_ json_t *list = json_loads(text, 0, NULL);
 		_cleanup_free_ char *commands =
-			forward_commands(list, "filter FORWARD", "ployz0", "wg", rows[i].permit);
+			forward_commands(list, "filter FORWARD", &forwarded, rows[i].permit);
 
 		is(commands, rows[i].commands, rows[i].rules);
 	}
+}
+
+static void test_before_routing(void)
+{
+	_cleanup_free_ char *known = forward_commands(NULL, "raw PREROUTING", &forwarded, true);
+	_cleanup_free_ char *early = forward_commands(
+		NULL, "raw PREROUTING", &(struct forward_links){ "ployz0", "wg", NULL }, true);
+
+	is(known,
+	   "insert rule ip raw PREROUTING iifname \"wg\" ip daddr 10.101.1.0/24 counter accept "
+	   "comment \"ployz: wg to 10.101.1.0/24\"\n",
+	   "before routing, the mesh is admitted only to the containers' subnet");
+	is(early, NULL, "so there is no rule until the subnet is known");
 }
 
 static void test_names(void)
@@ -532,6 +547,7 @@ int main(int argc, char **argv)
 	test_rules();
 	test_mesh();
 	test_forward();
+	test_before_routing();
 	test_names();
 	test_machine_ports();
 	test_view();

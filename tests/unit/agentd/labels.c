@@ -8,6 +8,8 @@
 #define SHOP LABEL("project", "my_shop")
 #define SERVICE SHOP "," LABEL("oneoff", "False")
 #define RUN SHOP "," LABEL("oneoff", "True")
+#define PODMAN SHOP ",'io.podman.compose.project':'my_shop'"
+#define OF_PODMAN(name) "{'Id':'c1','State':'running','Names':['" name "'],'Labels':{" PODMAN "}}"
 #define LISTED(state, labels) "{'Id':'c1','State':'" state "','Labels':{" labels "}}"
 
 static char *swap(char *text, char from, char to)
@@ -45,6 +47,11 @@ static void roles(void)
 		{ "a running `compose run` prevents the takeover", LISTED("running", RUN),
 		  PROJECT_OBSTACLE },
 		{ "one that has ended is ignored", LISTED("exited", RUN), PROJECT_UNRELATED },
+		{ "podman-compose has a label of its own", OF_PODMAN("/my_shop_db_1"),
+		  PROJECT_MEMBER },
+		{ "and marks a run by its name", OF_PODMAN("/my_shop_db_tmp47"), PROJECT_OBSTACLE },
+		{ "which ends with a number", OF_PODMAN("/my_tmpdb"), PROJECT_MEMBER },
+		{ "and may have no underscore", OF_PODMAN("/db"), PROJECT_MEMBER },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -76,7 +83,10 @@ static void volumes(void)
 		  "{'Name':'v','Labels':{" LABEL("project", "blog") "," LABEL("volume", "db") "}}",
 		  NULL, NULL },
 		{ "and so is one without a key", "{'Name':'v','Labels':{" SHOP "}}", NULL, NULL },
-		{ "or without a name", "{'Labels':{" SHOP "," LABEL("volume", "db") "}}", NULL,
+		{ "podman-compose has the key in the name",
+		  "{'Name':'my_shop_db','Labels':{" PODMAN "}}", "my_shop_db", NULL },
+		{ "or as the name", "{'Name':'db','Labels':{" PODMAN "}}", "db", NULL },
+		{ "a volume needs a name", "{'Labels':{" SHOP "," LABEL("volume", "db") "}}", NULL,
 		  NULL },
 	};
 

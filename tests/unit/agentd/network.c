@@ -66,7 +66,7 @@ static void compared(void)
 		const char *difference;
 	} rows[] = {
 		{ "20.10.24", NULL, SUBNET ",'Options':{" GOOD "}", NETWORK_GOOD, NULL },
-		{ "20.10.24", "wg", SUBNET ",'Options':{" GOOD "}", NETWORK_USABLE,
+		{ "20.10.24", "wg", SUBNET ",'Options':{" GOOD "}", NETWORK_LARGE,
 		  "mtu 1500 instead of 1420" },
 		{ "20.10.24", "wg", SUBNET ",'Options':{" GOOD ",'" NET "driver.mtu':'1420'}",
 		  NETWORK_GOOD, NULL },
@@ -76,9 +76,9 @@ static void compared(void)
 		  SUBNET ",'Options':{" GOOD ",'" NET "bridge.enable_ip_masquerade':'false'}",
 		  NETWORK_USABLE, "enable_ip_masquerade false instead of true" },
 		{ "28.5.2", "wg", SUBNET ",'Options':{" GOOD ",'" NET "driver.mtu':'1420'}",
-		  NETWORK_USABLE, "trusted_host_interfaces none instead of wg" },
+		  NETWORK_OLD, "trusted_host_interfaces none instead of wg" },
 		{ "28.0.1", "wg", SUBNET ",'Options':{" GOOD ",'" NET "driver.mtu':'1420'}",
-		  NETWORK_USABLE, "gateway_mode_ipv4 nat instead of nat-unprotected" },
+		  NETWORK_OLD, "gateway_mode_ipv4 nat instead of nat-unprotected" },
 		{ "20.10.24", NULL, SUBNET ",'Options':{'" NET "bridge.name':'br1'}", NETWORK_WRONG,
 		  "bridge br1 instead of ployz0" },
 		{ "20.10.24", NULL, SUBNET, NETWORK_WRONG, "bridge (unnamed) instead of ployz0" },
@@ -89,7 +89,7 @@ static void compared(void)
 		{ "20.10.24", NULL, "'Options':{" GOOD "}", NETWORK_WRONG,
 		  "subnet none instead of 10.101.1.0/24" },
 		{ "podman 4.3.1", "wg", SUBNET ",'Options':{'mtu':'1420'}", NETWORK_GOOD, NULL },
-		{ "podman 4.3.1", "wg", SUBNET, NETWORK_USABLE, "mtu 1500 instead of 1420" },
+		{ "podman 4.3.1", "wg", SUBNET, NETWORK_LARGE, "mtu 1500 instead of 1420" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -47,7 +47,7 @@ struct stock {
 static void stock_clear(struct stock *stock)
 {
 	for (size_t i = 0; i < stock->list.n_images; i++)
-		free(stock->images[i].id);
+		codec_clear(&stored_image_schema, &stock->images[i]);
 	codec_clear(&image_needs_schema, &stock->needs);
 	map_clear_borrowed(&stock->committed);
 	json_decref(stock->usage);
@@ -74,6 +74,12 @@ static void stock_add(struct stock *stock, const char *text)
 		strv_push(&stock->needs.current, xstrdup(image->id));
 	if (word(&words, "earlier"))
 		strv_push(&stock->needs.earlier, xstrdup(image->id));
+	if (word(&words, "tagged")) {
+		strv_push(&image->tags, xstrdup("app:1"));
+		strv_push(&stock->needs.current, xstrdup("app:1"));
+	}
+	if (word(&words, "named"))
+		strv_push(&image->tags, old_own_name(image->id));
 	if (word(&words, "ran"))
 		map_put(&stock->committed, image->id, image);
 	item = json_pack("{s:s}", "Id", word(&words, "podman") ? words.text : image->id);
@@ -163,6 +169,43 @@ static const struct row sizes[] = {
 	  "-a" },
 };
 
+/* Prints the step for the image, and whether it alone makes a pass ask for the needs. */
+static void name(_unused_ const struct words *options, const char *const *input,
+		 struct strbuf *result)
+{
+	static const char *const steps[] = {
+		[NAME_STAYS] = "stays", [NAME_GIVE] = "give", [NAME_RELEASE] = "release"
+	};
+	_cleanup_(stock_clear) struct stock stock = { .list.images = stock.images,
+						      .usage = json_pack("{s:[]}", "Images") };
+	const struct old_input all = {
+		&stock.list, &stock.needs, &stock.committed, NULL, WAIT_S, 0
+	};
+
+	stock_add(&stock, input[0]);
+	put(result, steps[old_name_step(&all, stock.images)]);
+	put(result, old_may_need_step(stock.images) ? "asks" : NULL);
+	put(result, old_own_name_of(stock.images));
+}
+
+#define OWN " localhost/ployz/kept:a"
+
+static const struct row names[] = {
+	{ "the image of a current revision gets the name", { "a current used" }, "give asks" },
+	{ "so does that of an earlier one", { "a earlier" }, "give asks" },
+	{ "also if Ployz has not used it here", { "a foreign current" }, "give" },
+	{ "a build that only has a service's tag does not", { "a tagged" }, "stays asks" },
+	{ "a needed image keeps it", { "a named tagged earlier" }, "stays asks" OWN },
+	{ "which is not in doubt while it runs", { "a named current used" }, "stays" OWN },
+	{ "another image loses it", { "a named tagged" }, "release asks" OWN },
+	{ "but not while it waits for its deploy", { "a named idle=59" }, "stays asks" OWN },
+	{ "which ends with a commit", { "a named idle=59 ran" }, "release asks" OWN },
+	{ "an image without a mark does not wait", { "a named foreign" }, "release asks" OWN },
+	{ "the name has 16 digits",
+	  { "0123456789abcdef01 named current" },
+	  "stays asks localhost/ployz/kept:0123456789abcdef" },
+};
+
 int main(void)
 {
 	long blocks = 0;
@@ -172,6 +215,7 @@ int main(void)
 	ROWS_CHECK(budgets, parse);
 	ROWS_CHECK(kinds, choose);
 	ROWS_CHECK(sizes, choose);
+	ROWS_CHECK(names, name);
 	is_int(blocks_live, blocks, "no memory is leaked");
 	return tap_done();
 }

@@ -1,14 +1,19 @@
 /* Tests in which order a takeover stops the containers of a Compose project and starts them again.
  *
  * A container is its one-letter name and its stage, followed by `!` if its restart policy is
- * `always`, and by `-` if it did not run. An event is `NAME:STATUS` for an answer of the engine
+ * `always`, by `?` if it is `on-failure`, and by `-` if it did not run. Its policy is on the disk
+ * already, unless the row's first container has a `*`. An event is `NAME:STATUS` for an answer of the engine
  * (0: none came), `check`, or `return`. The trace has the requests that are due at the beginning
  * and after each event, between bars, and then the answers to an order to stop and to start. */
 #include "agentd/deploy/takeover.h"
 
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
+#include "tests/lib/parsed.h"
 #include "tests/tap.h"
+
+#define SERVICES "'services':[{'name':'web'}]"
+#define EARLIER "'earlier':[{'revision':1,'verb':'takeover'}]"
 
 static const struct row {
 	const char *name, *containers, *events, *trace;
@@ -36,6 +41,17 @@ static const struct row {
 	  "cannot stop container b: why" },
 	{ "a missing container may have a successor that runs", "a0", "a:404",
 	  "stop a | = failed running", "cannot stop container a: why" },
+
+	{ "every policy is cleared and restored", "a0?", "a:200 a:204 return a:200 a:204",
+	  "update a no | stop a | | update a on-failure | start a | = returned", NULL },
+	{ "an old Podman cannot clear one that does not start at boot", "a0?", "a:404 a:204",
+	  "update a no | stop a | = done running", NULL },
+	{ "but `always` must be cleared", "a0!", "a:404", "update a no | = failed running",
+	  "cannot stop container a: why" },
+	{ "all policies are read and saved before the first change", "a1* b0", "a:200 b:200 a:200",
+	  "json a json b | | save update a no | stop a = running running", NULL },
+	{ "nothing is changed if one cannot be read", "a0* b0", "a:500 b:200",
+	  "json a json b | | = failed running", "cannot stop container a: why" },
 
 	{ "the check stops each once more, and leaves its policy", "a0! b0-",
 	  "a:200 a:204 b:304 check a:304 b:304",
@@ -75,33 +91,53 @@ static const struct row {
 	  "stop a | | start a | | = returned", NULL },
 };
 
-static void read_containers(struct takeover *project, const char *text)
+/* Returns the policies; the caller owns them. */
+static json_t *read_containers(struct takeover *project, const char *text)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " ");
+	json_t *policies = NULL;
 
 	for (char **word = words; word && *word; word++)
 		*array_add(project->containers, project->n_containers) =
-			(struct original){ .name = xstrndup(*word, 1),
+			(struct original){ .id = xstrndup(*word, 1),
+					   .name = xstrndup(*word, 1),
 					   .stage = (*word)[1] - '0',
 					   .starts_at_boot = strchr(*word, '!'),
 					   .running = !strchr(*word, '-') };
+	policies = originals_older_policies(project);
+	for (size_t i = 0; i < project->n_containers; i++)
+		if (strchr(words[i], '?'))
+			json_object_set_new(policies, project->containers[i].id,
+					    json_pack("{s:s}", "Name", "on-failure"));
+	return policies;
 }
 
 static void trace_requests(struct originals *originals, struct strbuf *trace)
 {
+	if (json_object_size(originals->policies) &&
+	    originals_need_saving(originals)) {
+		originals->is_saved = true;
+		strbuf_puts(trace, "save ");
+	}
 	for (struct original_request next; trace->size < 500 && originals_next(originals, &next);) {
+		_cleanup_json_ json_t *body = next.body;
+		const json_t *policy = json_object_get(body, "RestartPolicy");
+
 		strbuf_printf(trace, "%s %s ", next.action,
 			      originals->project->containers[next.index].name);
-		if (next.policy)
-			strbuf_printf(trace, "%s ", next.policy);
+		if (policy)
+			strbuf_printf(trace, "%s ", json_string_value(json_object_get(policy, "Name")));
 	}
 }
 
 static void apply(struct originals *originals, const char *event)
 {
 	const int status = (int)strtol(event + 2, NULL, 10);
+	_cleanup_json_ json_t *inspection =
+		json_pack("{s:{s:{s:s}}}", "HostConfig", "RestartPolicy", "Name", "unless-stopped");
 	const struct engine_answer answer = { .error = status ? 0 : -ETIMEDOUT,
 					      .status = status,
+					      .json = inspection,
 					      .message = "why" };
 
 	if (streq(event, "check"))
@@ -120,10 +156,10 @@ static void try_row(const struct row *row)
 	_cleanup_(takeover_freep) struct takeover *project = codec_new(&takeover_schema);
 	_cleanup_(strv_freep) char **events = strv_split(row->events, " ");
 	_cleanup_(strbuf_clear) struct strbuf trace = STRBUF_INIT;
+	_cleanup_json_ json_t *policies = read_containers(project, row->containers);
 	struct originals originals;
 
-	read_containers(project, row->containers);
-	originals_init(&originals, project);
+	originals_init(&originals, project, strchr(row->containers, '*') ? NULL : policies);
 	trace_requests(&originals, &trace);
 	for (char **event = events; event && *event; event++) {
 		apply(&originals, *event);
@@ -165,10 +201,33 @@ static void orders(void)
 	}
 }
 
+static void heads(void)
+{
+	static const struct {
+		const char *name, *head;
+		bool expected;
+	} cases[] = {
+		{ "a takeover has replaced the originals", "'revision':1,'verb':'takeover'," SERVICES, true },
+		{ "an ordinary deploy has not", "'revision':1,'verb':'deploy'," SERVICES, false },
+		{ "a later deploy changes nothing", "'revision':2,'verb':'deploy'," EARLIER "," SERVICES, true },
+		{ "the removal of the services does", "'revision':2,'verb':'remove'," EARLIER, false },
+		{ "also if the name is used again",
+		  "'revision':3,'first_revision':3,'verb':'deploy'," EARLIER "," SERVICES, false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_(head_freep) struct head *head =
+			parsed(&head_schema, "{'namespace':'shop',%s}", cases[i].head);
+
+		is_int(originals_were_replaced(head), cases[i].expected, cases[i].name);
+	}
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_row(&rows[i]);
 	orders();
+	heads();
 	return tap_done();
 }

@@ -8,7 +8,7 @@
 #define NEIGHBOUR "news.web.0.d7"
 #define DONE "\"state\":\"done\""
 #define AS_BEFORE "running always, running unless-stopped, exited no, running always"
-#define STOPPED "exited no, exited unless-stopped, exited no, running always"
+#define STOPPED "exited no, exited no, exited no, running always"
 
 static struct deploy_of d1, d2;
 static char *project; /* as ployzctl sends it */

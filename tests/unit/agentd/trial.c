@@ -64,7 +64,8 @@ static void advice(void)
 		  "ufw route delete allow in on ployz-mesh out on ployz0 && "
 		  "ufw route prepend allow in on ployz-mesh out on ployz0" },
 		{ "{\"chain\":{\"table\":\"firewalld\"}}", FIREWALL_MESH,
-		  "firewall-cmd --zone=trusted --add-interface=ployz-mesh" },
+		  "firewall-cmd --zone=trusted --add-interface=ployz-mesh && "
+		  "firewall-cmd --zone=trusted --add-interface=ployz-mesh --permanent" },
 		{ "{\"chain\":{\"table\":\"firewalld\"}}", FIREWALL_LOOKUP,
 		  "systemctl restart docker" },
 	};
@@ -76,7 +77,7 @@ static void advice(void)
 		_cleanup_(strv_freep) char **parts = NULL;
 		_cleanup_free_ char *problem = NULL;
 
-		trial_advice(ruleset, rows[i].path, &links, &list);
+		trial_advice(&(struct trial_host){ .ruleset = ruleset, .links = links }, rows[i].path, &list);
 		problem = problem_text(&list.problems[0]);
 		parts = strv_split(problem, "`");
 
@@ -84,9 +85,85 @@ static void advice(void)
 	}
 }
 
+#define RULE(family, table, chain, parts) \
+	",{\"rule\":{\"family\":\"" family "\",\"table\":\"" table "\",\"chain\":\"" chain \
+	"\",\"expr\":[" parts "]}}"
+#define REJECTING CHAIN("ip", "filter", "INPUT", "input", "accept") \
+	RULE("ip", "filter", "INPUT", "{\"counter\":{}},{\"xt\":null}")
+#define BANNING CHAIN("inet", "bans", "in", "input", "accept") \
+	RULE("inet", "bans", "in", "{\"match\":{}},{\"drop\":null}")
+#define IPTABLES "iptables -I INPUT -p tcp --dport 80 -j ACCEPT"
+#define NFT "insert rule inet host in tcp dport 80 accept"
+#define UNSAVED "`, and add that to the firewall's configuration; if"
+
+static void ports(void)
+{
+	static const struct {
+		const char *name, *items;
+		bool has_iptables_file;
+		const char *nft_file, *step;
+	} rows[] = {
+		{ "iptables without a file", REJECTING, false, NULL, "run `" IPTABLES UNSAVED },
+		{ "iptables with a file", REJECTING, true, NULL,
+		  "run `" IPTABLES " && sed -i '/^[*]filter/,/^COMMIT/s/^COMMIT/-I INPUT -p tcp "
+		  "--dport 80 -j ACCEPT\\n&/' /etc/iptables/rules.v4`; if" },
+		{ "a list of bans gets no rule", BANNING "," REJECTING, false, NULL,
+		  "run `" IPTABLES UNSAVED },
+		{ "unless no other chain drops", BANNING, false, NULL,
+		  "run `nft insert rule inet bans in tcp dport 80 accept" UNSAVED },
+		{ "two strict chains", CHAIN("inet", "host", "in", "input", "drop") "," REJECTING,
+		  false, NULL, "run `nft " NFT " && " IPTABLES UNSAVED },
+		{ "a table of nft's file", CHAIN("inet", "host", "in", "input", "drop"), false,
+		  "flush ruleset\ntable inet host {\n",
+		  "run `nft " NFT " && sed -i '$a " NFT "' /etc/nftables.conf`; if" },
+		{ "a table from elsewhere", CHAIN("inet", "host", "in", "input", "drop"), false,
+		  "flush ruleset\ntable inet filter {\n", "run `nft " NFT UNSAVED },
+		{ "ufw", "{\"chain\":{\"name\":\"ufw-user-input\"}}," REJECTING, true, NULL,
+		  "run `ufw delete allow 80/tcp && ufw prepend allow 80/tcp`; if the port" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *text = xasprintf("{\"nftables\":[%s]}", rows[i].items);
+		_cleanup_json_ json_t *ruleset = json_loads(text, 0, NULL);
+		_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+		const struct trial_host host = { ruleset, links, rows[i].has_iptables_file, false,
+						 rows[i].nft_file };
+
+		trial_advice_port(&host, &(struct trial_port){ .port = 80 }, &list);
+		if (!ok(strstr(list.problems[0].next, rows[i].step) != NULL, "%s", rows[i].name))
+			tap_show("step", list.problems[0].next);
+	}
+}
+
+static void bypassed(void)
+{
+	static const struct {
+		const char *name, *rules, *named;
+	} rows[] = {
+		{ "the rules of Docker and of agentd are not named",
+		  "\t\tcounter accept comment \"ployz: a to b\"\n\t\tcounter return\n", "" },
+		{ "nor are rules that only accept", "\t\tiifname \"wg0\" counter accept\n", "" },
+		{ "a rule that drops is named with its exceptions",
+		  "\t\tip saddr 192.0.2.7 counter return\n\t\tcounter drop\n\t\tcounter return\n",
+		  "ip saddr 192.0.2.7 counter return|counter drop" },
+		{ "so is a jump", "\t\tcounter jump bans\n", "counter jump bans" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *listing = xasprintf(
+			"table ip filter {\n\tchain DOCKER-USER {\n%s\t}\n}\n", rows[i].rules);
+		_cleanup_(strv_freep) char **rules = trial_advice_bypassed(listing);
+		_cleanup_free_ char *named = strv_join(rules, "|");
+
+		is(named, rows[i].named, rows[i].name);
+	}
+}
+
 int main(void)
 {
 	verdicts();
 	advice();
+	ports();
+	bypassed();
 	return tap_done();
 }

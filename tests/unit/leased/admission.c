@@ -6,8 +6,9 @@
 
 #define MANIFEST "{'namespace':'shop','services':{'web':{'image':'w:2'}}}"
 #define FILL "{'volume':'data','machine':'m1','from':'m1','generation':1}"
-#define OPTIONAL \
-	"pull hostnames references relocation lineage fills failover change snapshot capture"
+#define OPTIONAL                                                                              \
+	"pull hostnames builds references relocation lineage fills failover change snapshot " \
+	"capture"
 
 /* The JSON for each word of a row. */
 static const struct {
@@ -21,6 +22,7 @@ static const struct {
 	{ "pull", "{'pull':['web']}" },
 	{ "takeover", "{'takeover':{'machine':'m1'}}" },
 	{ "hostnames", "{'hostnames':{'web.0':'a'}}" },
+	{ "builds", "{'builds':['sha256:1']}" },
 	{ "references", "{'references':{'web':'w@sha256:1'}}" },
 	{ "relocation", "{'relocation':{'spread':true}}" },
 	{ "move", "{'relocation':{'service':'web','to':'m2'}}" },
@@ -67,6 +69,7 @@ static const struct row permitted[] = {
 	{ SUBJECT_RECOVER,
 	  "manifest takeover pull hostnames references relocation fills failover snapshot capture",
 	  "offsite-restore hostnames references fills", NULL },
+	{ SUBJECT_RECOVER, "manifest builds", "offsite-restore builds", NULL },
 	{ SUBJECT_RECOVER, "manifest lineage", "offsite-restore lineage", NULL },
 	{ SUBJECT_FAILOVER, "manifest takeover " OPTIONAL, "failover fills failover", NULL },
 };
@@ -147,15 +150,15 @@ static struct deploy_request *request_of(const char *sent, const char *verb)
 
 static char *describe(const struct deploy_request *request)
 {
-	return xasprintf("%s%s%s%s%s%s%s%s%s%s%s%s", request->verb, request->pull ? " pull" : "",
-			 request->takeover ? " takeover" : "",
-			 request->hostnames.count ? " hostnames" : "",
-			 request->references.count ? " references" : "",
-			 request->relocation ? " relocation" : "",
-			 request->lineage ? " lineage" : "", request->n_fills ? " fills" : "",
-			 request->failover ? " failover" : "", request->change ? " change" : "",
-			 request->change && request->change->snapshot ? " snapshot" : "",
-			 request->capture ? " capture" : "");
+	return xasprintf(
+		"%s%s%s%s%s%s%s%s%s%s%s%s%s", request->verb, request->pull ? " pull" : "",
+		request->takeover ? " takeover" : "", request->hostnames.count ? " hostnames" : "",
+		request->builds ? " builds" : "", request->references.count ? " references" : "",
+		request->relocation ? " relocation" : "", request->lineage ? " lineage" : "",
+		request->n_fills ? " fills" : "", request->failover ? " failover" : "",
+		request->change ? " change" : "",
+		request->change && request->change->snapshot ? " snapshot" : "",
+		request->capture ? " capture" : "");
 }
 
 static void test_admitted(const struct row *row, const char *verb)

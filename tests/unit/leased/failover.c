@@ -96,7 +96,7 @@ static const struct script_row rows[] = {
 	{ "with room, the standby is copied", OPTIONS,
 	  MEASURED("\"promotes\":true,\"free_bytes\":200000000") "> m1 agentd.volume.receive " ORDER(4) },
 	{ "without room, the commit names the standby itself", OPTIONS,
-	  FULL "notes itself becomes volume data\n> m1 agentd.volume.adopt " ORDER(2) ",\"needed_bytes\":67108864,\"promote\":true,\"age\":{\"epoch\":1},\"record\"\n"
+	  FULL "notes itself becomes volume data\n> m1 agentd.volume.adopt " ORDER(2) ",\"needed_bytes\":67108864,\"claim\":\"recovery\",\"promote\":true,\"age\":{\"epoch\":1},\"record\"\n"
 	  "< m1 volume.adopt {\"state\":\"done\"}\n= manifest\n"
 	  "enter commit\n" SEEN(DOWN("m2")) "state volumes data@m1:committed\nstate generation 2" },
 	{ "a promotion that fails is undone", OPTIONS,

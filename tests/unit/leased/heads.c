@@ -238,8 +238,32 @@ static void test_resumed_job(uint64_t resumed, bool paused, const char *name)
 	is_int(timetable_is_paused(row), paused, name);
 }
 
+static void test_builds(void)
+{
+	_cleanup_(manifest_freep) struct manifest *manifest = manifest_of(JOB);
+	struct deploy_request request = { .deploy = (char *)"d1",
+					  .manifest = manifest,
+					  .verb = (char *)VERB_RECOVER,
+					  .builds = (char *[]){ (char *)"saved", NULL } };
+	struct plan plan = { .builds = NULL };
+	struct rollout rollout = {
+		.request = &request, .ns = manifest->ns, .manifest = manifest, .plan = &plan
+	};
+	_cleanup_(head_freep) struct head *restored = head_next(&rollout, "t", "n"), *next = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	request.builds = NULL;
+	plan.builds = (char *[]){ (char *)"taken", NULL };
+	rollout.base = restored;
+	next = head_next(&rollout, "t", "n");
+	text = strv_join(next->builds, " ");
+	is(text, "saved taken",
+	   "a head keeps the builds of a backup, and adds those of a takeover");
+}
+
 int main(void)
 {
+	test_builds();
 	test_heads();
 	test_held_jobs();
 	test_resumed_job(9, true, "a resumption from before the restore does not count");

@@ -15,7 +15,11 @@
 #define TAKEOVER(running) { .manifest = SHOP, .plan = COPYING, .takeover = PROJECT("m1", running) }
 #define DONE " {\"state\":\"done\"}\n"
 #define BUSY " {\"state\":\"running\"}\n"
-#define STARTED "enter takeover\n< m1 takeover" DONE "< m1 volume.adopt" DONE "= start\n"
+#define LISTED "{\"sources\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":1,\"state\":\"live\",\"bytes\":1000000000}]}"
+#define RECEIVE "< m1 volume.receive {\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\"}}\n"
+#define DIGEST "< m1 volume.confirm {\"state\":\"done\",\"digest\":\"a\"}\n"
+#define COPIED RECEIVE "< m1 volume.send" DONE DIGEST DIGEST
+#define STARTED "enter takeover\n< m1 takeover" DONE COPIED "= start\n"
 #define RETURNING                                                                               \
 	"enter takeover\n> m1 agentd.takeover\n< m1 takeover {\"state\":\"failed\",\"reason\":" \
 	"\"it does not stop\"}\n= return\nunsent \"project\"\n"
@@ -26,21 +30,32 @@
 
 /* clang-format off */
 static const struct script_row rows[] = {
-	{ "the copy begins after the stop, with the driver and the quota of the volume", TAKEOVER("true"),
+	{ "data without room is refused before anything is copied", TAKEOVER("true"),
+	  "enter measure\n"
+	  "sent \"takeover\":{\n"
+	  "< m1 volume.list " LISTED "\n"
+	  "< m1 volume.list {\"free_bytes\":1200000000}\n"
+	  "fails REFUSED cannot take over volume shop/data" },
+	{ "the first pass precedes the stop, with the driver and the quota of the volume", TAKEOVER("true"),
+	  "enter copy\n"
+	  "sent \"driver\":\"btrfs\"\n"
+	  "sent \"quota\":1073741824\n"
+	  "unsent \"disposable\"\n"
+	  RECEIVE
+	  "sent \"source\":\"shop_data\"\n"
+	  "unsent agentd.takeover\n"
+	  "< m1 volume.send" DONE RECEIVE
+	  "= takeover" },
+	{ "the final pass begins after the stop", TAKEOVER("true"),
 	  "enter takeover\n"
 	  "notes stopping the Compose project on machine m1\n"
 	  "unsent \"check\"\n"
 	  "< m1 takeover" BUSY
-	  "unsent volume.adopt\n"
+	  "unsent volume.receive\n"
 	  "tick 1\n"
-	  "< m1 takeover" DONE
-	  "sent \"source\":\"shop_data\"\n"
-	  "sent \"volume_generation\":4\n"
-	  "sent \"driver\":\"btrfs\"\n"
-	  "sent \"quota\":1073741824\n"
-	  "sent \"disposable\":true\n"
-	  "< m1 volume.adopt" BUSY
-	  "= takeover" },
+	  "< m1 takeover" DONE RECEIVE
+	  "sent \"final\":true\n"
+	  "= transfer" },
 	{ "a deploy without changes leaves the project running",
 	  { .manifest = WEB, .head = HEAD, .takeover = PROJECT("m1", "true") },
 	  "enter preview\n"
@@ -53,9 +68,11 @@ static const struct script_row rows[] = {
 	{ "a volume with a source is not created empty", TAKEOVER("true"),
 	  "enter lock\n"
 	  "< m1 lock {}\n"
+	  "< m1 volume.list " LISTED "\n"
+	  "< m1 volume.list {\"free_bytes\":9000000000,\"pool_bytes\":9000000000}\n"
 	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
 	  "unsent volume.provide\n"
-	  "= takeover" },
+	  "= copy" },
 	{ "the machine of the project is locked, although it gets no instance",
 	  { .manifest = WEB, .plan = TWO_ON_M1, .takeover = PROJECT("m2", "true") },
 	  "enter lock\n"

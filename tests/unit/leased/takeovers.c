@@ -37,6 +37,7 @@ static struct world *begin(uint64_t seed, struct options options)
 
 	options.takeover = true;
 	options.replicas = 1 + (int)(seed % 2);
+	options.adopts |= options.faults && seed % 3 == 0;
 	w = world_new(seed * 0x9e3779b97f4a7c15ull + 1, &options);
 	gateways_follow(w);
 	holder_begin(w, 1, "shop", "d2", "v1", false);
@@ -76,6 +77,7 @@ static bool has_note(const struct holder *h, const char *part)
 /* --- faults of the project */
 
 #define RUNS_AGAIN "the Compose project runs again on machine m1"
+#define ALL_AT_ONCE "is copied while the project is stopped"
 #define STAYS_DOWN "cannot start the Compose project again on machine m1"
 
 static const struct {
@@ -85,20 +87,27 @@ static const struct {
 	const char *note, *absent_note;
 	bool runs; /* the originals, at the moment when the deploy ends */
 } rows[] = {
-	{ "without a fault", { 0 }, NULL, "volume uploads is copied", RUNS_AGAIN, false },
+	{ "without a fault", { 0 }, NULL, "stopping the Compose", ALL_AT_ONCE, false },
+	{ "on an older machine", { .adopts = true }, NULL, ALL_AT_ONCE, RUNS_AGAIN, false },
 	{ "with a route", { .routes = true }, NULL, "stopping the Compose", RUNS_AGAIN, false },
 	{ "a candidate fails", { .fails = true }, "service web", RUNS_AGAIN, STAYS_DOWN, true },
 	{ "an original does not stop",
 	  { .project_fault = PROJECT_CANNOT_STOP },
 	  "cannot stop the container",
 	  RUNS_AGAIN,
-	  "is copied",
+	  STAYS_DOWN,
 	  true },
 	{ "the second copy fails",
 	  { .project_fault = PROJECT_CANNOT_COPY },
 	  "no space left",
 	  RUNS_AGAIN,
-	  "volume uploads is copied",
+	  STAYS_DOWN,
+	  true },
+	{ "also on an older machine",
+	  { .adopts = true, .project_fault = PROJECT_CANNOT_COPY },
+	  "no space left",
+	  RUNS_AGAIN,
+	  STAYS_DOWN,
 	  true },
 	{ "an original does not start again",
 	  { .fails = true, .project_fault = PROJECT_CANNOT_START },
@@ -121,6 +130,8 @@ static void test_rows(void)
 		   rows[i].what, rows[i].runs ? "run before the deploy is closed" : "are stopped");
 		finish(w);
 		is(w->violation, "", "the invariants hold");
+		is_int(w->project.early_passes, rows[i].options.adopts ? 0 : 2,
+		       "each volume has a pass before the stop, except on an older machine");
 		ok(has_committed(w) == !rows[i].failure, "it commits only without a failure");
 		if (!ok(rows[i].failure ? strstr(failure->message ?: "", rows[i].failure) != NULL
 					: !failure_is_set(failure),
@@ -142,7 +153,7 @@ static const char *const fault_names[] = {
 
 static struct {
 	enum fault fault;
-	bool has_happened;
+	bool adopts, has_happened;
 } injection;
 
 static void on_back(_unused_ struct world *w, void *userdata)
@@ -199,7 +210,7 @@ static bool run_with_fault(enum phase phase, bool fails, struct strbuf *wrong)
 	memcpy(table, phases, sizeof(table));
 	table[phase].start = start_with_fault;
 	injection.has_happened = false;
-	w = begin(phase, (struct options){ .fails = fails, .table = table });
+	w = begin(phase, (struct options){ .fails = fails, .table = table, .adopts = injection.adopts });
 	await_holders(w);
 	while (w->agents[0].away && !w->violation[0])
 		world_run(w, w->now + S);
@@ -214,17 +225,18 @@ static bool run_with_fault(enum phase phase, bool fails, struct strbuf *wrong)
 	return injection.has_happened;
 }
 
-static void test_fault(enum fault fault)
+static void test_fault(enum fault fault, bool adopts)
 {
 	/* Nothing can notice a start of the originals after the last check. */
 	const enum phase last = fault == FAULT_INTRUDER ? PHASE_STOPPED : PHASE_RELEASE;
 	_cleanup_(strbuf_clear) struct strbuf wrong = STRBUF_INIT;
 
 	injection.fault = fault;
+	injection.adopts = adopts;
 	for (enum phase phase = PHASE_LEASE; phase <= last; phase++)
-		if (!run_with_fault(phase, phase >= PHASE_ABORT && phase <= PHASE_RETURN, &wrong))
+		if (!run_with_fault(phase, phase >= PHASE_ABORT && phase <= PHASE_DISCARD, &wrong))
 			strbuf_printf(&wrong, "%s is not reached; ", phases[phase].name);
-	if (!ok(!wrong.size, "the invariants hold after %s in each phase", fault_names[fault]))
+	if (!ok(!wrong.size, "the invariants hold after %s in each phase%s", fault_names[fault], adopts ? " of an older machine" : ""))
 		tap_show("violations", wrong.text);
 }
 
@@ -304,8 +316,10 @@ int main(int argc, char **argv)
 		return 0;
 	}
 	test_rows();
-	for (enum fault fault = FAULT_FAILURE; fault <= FAULT_INTRUDER; fault++)
-		test_fault(fault);
+	for (enum fault fault = FAULT_FAILURE; fault <= FAULT_INTRUDER; fault++) {
+		test_fault(fault, false);
+		test_fault(fault, true);
+	}
 	test_random(runs, seed);
 	return tap_done();
 }

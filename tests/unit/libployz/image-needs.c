@@ -278,6 +278,7 @@ static const struct row only_names[] = {
 	{ "each tag has a name", { "web:3 web:2 web:1", "web:1 web:2" }, "only" },
 	{ "an image without a tag", { "web:1", "" }, "only" },
 	{ "a digest is not a tag", { "web:1", "web@sha256:1 web:1" }, "only" },
+	{ "agentd's own name is no user's", { "web:1", "localhost/ployz/kept:12 web:1" }, "only" },
 	{ "a user has added a version", { "web:1", "web:1 web:keep" }, "other" },
 	{ "or a repository", { "web:1", "mine:1 web:1" }, "other" },
 	{ "or a registry", { "web:1", "web:1 other.net/web:1" }, "other" },

@@ -69,6 +69,8 @@ static const struct takeover_row {
 	  "route add shop.example/", NULL, NULL, NULL },
 	{ "but no other program's", "m2 port=443:", RUNS("80"), WEB(PORTS TLS), NULL,
 	  "over HTTPS: " OUTSIDE, NULL, NULL },
+	{ "unless that is the gateway with a fallback", "m2 port=443:", RUNS("80"), WEB(PORTS TLS),
+	  "route add shop.example/", NULL, NULL, NULL },
 };
 
 static void try_takeover(const struct takeover_row *row)
@@ -88,6 +90,7 @@ static void try_takeover(const struct takeover_row *row)
 	for (size_t i = 0; i < world.n_machines; i++) {
 		see_image(world.probes[i], "web:1", "id-web:1");
 		strv_push(&world.probes[i]->gateway_https, xstrdup("*:443"));
+		world.probes[i]->passes_https = strstr(row->name, "fallback");
 		strv_push(&world.probes[i]->features, xstrdup("tls"));
 	}
 	input = input_of(&world, manifest);

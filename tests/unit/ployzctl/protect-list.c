@@ -170,9 +170,12 @@ static const struct row rows[] = {
 	{ "an engine with live-restore is not listed", { "Docker", ALL }, "" },
 	{ "one without it is",
 	  { "Docker stopping=m0", ALL },
-	  "no: its restart stops the containers of machine m0; there, put `{\"live-restore\": "
+	  "no: its restart stops the containers of machine m0; there, unless Docker is in a swarm, put `{\"live-restore\": "
 	  "true}` into /etc/docker/daemon.json beside its other settings, and run `systemctl "
 	  "reload docker`" },
+	{ "a swarm node gets no such advice",
+	  { "Docker stopping=m0 swarm", ALL },
+	  "no: its restart stops the containers of machine m0, and swarm mode permits no other setting; before an upgrade of Docker, move the replicas away with `ployzctl machine drain MACHINE`" },
 
 	{ "a recent backup protects",
 	  { "backups", ALL },
@@ -221,8 +224,9 @@ static void add_machines(const struct words *options, struct status *status,
 		*array_add(snapshot->members, snapshot->n_members) = member;
 		*array_add(status->observed, status->n_observed) = (struct observed){
 			.machine = xstrdup(member->id),
-			.answer = json_pack("{s:{s:b}}", "engine", "live_restore",
-					    !streq(member->id, word(options, "stopping"))),
+			.answer = json_pack("{s:{s:b, s:b}}", "engine", "live_restore",
+					    !streq(member->id, word(options, "stopping")), "swarm",
+					    word(options, "swarm") != NULL),
 		};
 		if (i < stores)
 			json_array_append_new(seats, json_pack("{s:s,s:s}", "machine", member->id,

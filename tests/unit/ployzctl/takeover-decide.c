@@ -3,24 +3,7 @@
  */
 #include "ployzctl/app/project/project.h"
 
-#include "tests/tap.h"
-
-/* Rows use ' in place of ". Returns NULL for NULL. */
-static void *decode(const struct codec_schema *schema, const char *text)
-{
-	_cleanup_free_ char *json = xstrdup(text);
-	struct failure failure = FAILURE_INIT;
-	void *object = NULL;
-
-	for (char *p = json; p && *p; p++)
-		if (*p == '\'')
-			*p = '"';
-	if (json && codec_parse(schema, json, strlen(json), CODEC_LENIENT, &object, &failure) < 0) {
-		printf("Bail out! %s: %s: %s\n", text, failure.path ?: "", failure.message);
-		exit(1);
-	}
-	return object;
-}
+#include "tests/lib/takeover-rows.h"
 
 /* Checks that the result is a failure with this part of a message, or with NULL a success. */
 static void is_result(int r, const struct failure *failure, const char *part, const char *name)
@@ -266,67 +249,7 @@ static const struct data_row {
 	{ "a container without a service stops first", DB(""),
 	  FOUND(RUNS("old", "") "," STOPPED("older", "") "," RUNS("db", ""), ""), NULL,
 	  "db=i@id-db 1 1 0", "container shop-old-1 is stopped too, and no service replaces it" },
-
-	{ "a variable that is not set may have a value in the running project",
-	  DB(", environment: {A: $PASSWORD}"), FOUND(RUNS("db", ""), ""), NULL, NULL,
-	  "variable PASSWORD is not set, but may have a value" },
-	{ "but not one with a default", DB(", environment: {A: '${MODE:-a}'}"),
-	  FOUND(RUNS("db", ""), ""), NULL, "db=i@id-db 0", NULL },
-	{ "nor in a stopped project", DB(", environment: {A: $PASSWORD}"),
-	  FOUND(STOPPED("db", ""), ""), NULL, NULL, NULL },
 };
-
-static bool has_volume(void *userdata, const char *name)
-{
-	const struct project *project = userdata;
-
-	return project->head && head_volume(project->head, name, NULL);
-}
-
-static const struct head *get_head(void *userdata)
-{
-	return ((const struct project *)userdata)->head;
-}
-
-static struct manifest *committed;
-
-static const struct manifest *get_committed(void *userdata)
-{
-	const struct head *head = get_head(userdata);
-
-	return head && head->n_services ? committed : NULL;
-}
-
-static const struct takeover *get_takeover(void *userdata)
-{
-	return ((const struct project *)userdata)->takeover.found;
-}
-
-static void save(const char *path, const char *text)
-{
-	FILE *file = fopen(path, "we");
-
-	if (!file || fputs(text, file) < 0 || fclose(file) != 0)
-		abort();
-}
-
-static void translate(struct project *project, const char *text)
-{
-	static const struct compose_options options = { .ns = (char *)"shop" };
-	struct compose *c = &project->compose;
-
-	save("compose.yaml", text);
-	compose_init(c, &options);
-	c->has_volume = has_volume;
-	c->get_head = get_head;
-	c->get_committed = get_committed;
-	c->get_takeover = get_takeover;
-	c->userdata = project;
-	load_project(c, (char *[]){ NULL });
-	if (c->project)
-		translate_project(c);
-	project->manifest = translate_finish(c);
-}
 
 static char *describe(const struct project *project)
 {
