@@ -94,7 +94,7 @@ afresh() {
 	expected=$1 name=$2 before=$(database)
 	shift 2
 	cp -r . "$PWD-" && cd "$PWD-" || bail 'cannot copy the project'
-	docker images --format '{{.Repository}}:{{.Tag}}' | grep built | xargs docker rmi >"$work/out"
+	docker images --format '{{.Repository}}:{{.Tag}}' | grep -e built -e ployz/kept | sort -r | xargs docker rmi >"$work/out"
 	deploy_project "$@"
 	is "$code $([ "$(database)" = "$before" ] && echo kept || echo replaced)" "0 $expected" "$name" || diag "$printed"
 }

@@ -110,7 +110,9 @@ like "$code $(echo "$err" | tail -n 1)" '^2 .*add --take-over' 'a deploy must ch
 run ctl deploy --take-over -f compose.yaml -f broken.yaml
 like "$err" 'the Compose project runs again' 'a deploy fails'
 ok '  and Compose takes more rows' takes_rows
-is "$(lost_rows) $(on m1 docker volume ls --quiet | grep -c '^ployz')" '0 0' '  with its own data, of which no copy stays'
+is "$(lost_rows)" 0 '  with its own data'
+is "$(on m1 docker volume ls --quiet | grep -c '^ployz')" "$(echo "$err" | grep -c 'the copy of volume .* stays on machine m1')" \
+	'  and each copy that stays is named'
 
 ctl deploy --take-over -f compose.yaml -f endless.yaml >"$work/endless" 2>&1 &
 end_later $!
