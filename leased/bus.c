@@ -155,8 +155,10 @@ static void on_lease_list(struct bus_call *call, void *request, void *userdata)
 	for (struct map_item *i = NULL; (i = map_next(lease_watch_all(leased->watch), i));) {
 		const struct lease_seen *seen = i->value;
 
-		if (!namespaces || seen->lease->state == LEASE_HELD || strv_contains(namespaces, seen->lease->ns))
-			view(leased, seen->lease, seen->revision, array_add(list.leases, list.n_leases));
+		if (!namespaces || seen->lease->state == LEASE_HELD ||
+		    strv_contains(namespaces, seen->lease->ns))
+			view(leased, seen->lease, seen->revision,
+			     array_add(list.leases, list.n_leases));
 	}
 	for (struct map_item *i = NULL; (i = map_next(lease_watch_undecodable(leased->watch), i));)
 		view_undecodable(i->value, array_add(list.leases, list.n_leases));

@@ -31,9 +31,9 @@
 
 struct placerd_config {
 	struct daemon_config daemon;
-	char *proc;	       /* mount point of procfs */
-	char **gateway_http;   /* HTTP listen addresses, as configured for routed */
-	char **gateway_https;  /* see gateway_https_addresses() */
+	char *proc;	      /* mount point of procfs */
+	char **gateway_http;  /* HTTP listen addresses, as configured for routed */
+	char **gateway_https; /* see gateway_https_addresses() */
 	char *gateway_fallback_https;
 	char *gateway_address; /* listen address for tcp routes, as configured for routed */
 };

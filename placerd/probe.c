@@ -59,7 +59,8 @@ static void read_kernel(const struct placerd *placerd, struct probe *probe)
 	probe->gateway_http = strv_copy(placerd->config->gateway_http);
 	probe->gateway_https =
 		gateway_https_addresses(probe->gateway_http, placerd->config->gateway_https);
-	probe->passes_https = placerd->config->gateway_fallback_https && *placerd->config->gateway_fallback_https;
+	probe->passes_https =
+		placerd->config->gateway_fallback_https && *placerd->config->gateway_fallback_https;
 	probe->gateway_address = xstrdup(placerd->config->gateway_address);
 }
 

@@ -3,8 +3,8 @@
  * A browser would keep such a connection while it uses it, and get the old proxy's errors. */
 #include "routed/routed.h"
 
-/* Requests in progress can finish in this time. HAProxy reuses the names of sessions, so closing one
- * that has just ended could close another. */
+/* Requests in progress can finish in this time. HAProxy reuses the names of sessions, so closing
+ * one that has just ended could close another. */
 #define DELAY_USEC 1000000ull
 
 struct closer {

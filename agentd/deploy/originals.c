@@ -132,8 +132,8 @@ void originals_fail(struct originals *originals, char *error)
 	originals->has_failed = true;
 }
 
-/* An old Podman has no request that changes a policy, but at boot it starts only the containers with
- * `always`. The stop that follows fails if the container itself is missing. */
+/* An old Podman has no request that changes a policy, but at boot it starts only the containers
+ * with `always`. The stop that follows fails if the container itself is missing. */
 static bool may_be_missing(const struct originals *originals, size_t index)
 {
 	return originals->returns || (originals->progress[index].step == ORIGINAL_PROCESS &&
@@ -152,17 +152,18 @@ void originals_take_answer(struct originals *originals, size_t index,
 	    (answer->status == NOT_FOUND && may_be_missing(originals, index)))
 		return;
 	if (!engine_ok(answer))
-		originals_fail(originals,
-		     xasprintf("cannot %s container %s: %s", originals->returns ? "start" : "stop",
-			       name, answer->message));
+		originals_fail(originals, xasprintf("cannot %s container %s: %s",
+						    originals->returns ? "start" : "stop", name,
+						    answer->message));
 	else if (progress->step == ORIGINAL_POLICY)
 		json_object_set(originals->policies, original->id,
 				json_object_get(json_object_get(answer->json, "HostConfig"),
 						"RestartPolicy"));
 	else if (originals->checks && !originals->returns)
-		originals_fail(originals, xasprintf("another program has started container %s again, so the "
-					  "copy may lack its writes",
-					  name));
+		originals_fail(originals,
+			       xasprintf("another program has started container %s again, so the "
+					 "copy may lack its writes",
+					 name));
 }
 
 void originals_check(struct originals *originals)

@@ -76,7 +76,8 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	struct strays *strays = &agentd->takeovers->strays;
 
 	strays->request = NULL;
-	for (struct map_item *i = NULL; engine_ok(answer) && (i = map_next(&strays->projects, i));) {
+	for (struct map_item *i = NULL;
+	     engine_ok(answer) && (i = map_next(&strays->projects, i));) {
 		struct taken_project *taken = i->value;
 
 		strv_free(taken->running);
@@ -110,12 +111,13 @@ void strays_check(const struct agentd *agentd, struct problem_list *list)
 		const struct taken_project *taken = i->value;
 
 		for (char **name = taken->running; taken->has_services && name && *name; name++)
-			problem_raise(list, PROBLEM_ORIGINAL_RUNS, OBJECT_OF(i->key, *name),
-				      next_local("run `%s stop %s`, and then `%s rm %s`", program,
-						 *name, program, *name),
-				      "container %s of Compose runs, although namespace %s has taken "
-				      "its project over: its writes do not reach the namespace, "
-				      "and damage any host path that both share",
-				      *name, i->key);
+			problem_raise(
+				list, PROBLEM_ORIGINAL_RUNS, OBJECT_OF(i->key, *name),
+				next_local("run `%s stop %s`, and then `%s rm %s`", program, *name,
+					   program, *name),
+				"container %s of Compose runs, although namespace %s has taken "
+				"its project over: its writes do not reach the namespace, "
+				"and damage any host path that both share",
+				*name, i->key);
 	}
 }

@@ -33,7 +33,8 @@ static size_t count_of(const struct stopped_project *project)
 }
 
 static struct stopped_project *project_add(struct agentd *agentd,
-					   const struct takeover_order *order, const json_t *policies)
+					   const struct takeover_order *order,
+					   const json_t *policies)
 {
 	struct stopped_project *project = xcalloc(1, sizeof(*project));
 
@@ -92,7 +93,8 @@ static bool load(struct agentd *agentd, const char *path)
 	size_t size = 0;
 
 	if (file_read(path, FILE_MAX_BYTES, &text, &size) < 0 ||
-	    codec_parse(&takeover_order_schema, text, size, CODEC_LENIENT, (void **)&order, NULL) < 0 ||
+	    codec_parse(&takeover_order_schema, text, size, CODEC_LENIENT, (void **)&order, NULL) <
+		    0 ||
 	    !order->project)
 		return false;
 	json = json_loadb(text, size, 0, NULL);

@@ -55,23 +55,25 @@ struct originals {
 	const struct takeover *project;
 	struct original_progress *progress; /* one for each container */
 	json_t *policies; /* container id → its RestartPolicy before the takeover */
-	bool is_saved;	 /* the policies are on the disk; nothing is changed before that */
-	bool checks;	 /* they are stopped once more, which must change nothing */
-	bool returns;	 /* the containers are being started again */
-	bool has_failed; /* in the current pass */
-	char *error;	 /* of the last request that has failed, or NULL */
+	bool is_saved;	  /* the policies are on the disk; nothing is changed before that */
+	bool checks;	  /* they are stopped once more, which must change nothing */
+	bool returns;	  /* the containers are being started again */
+	bool has_failed;  /* in the current pass */
+	char *error;	  /* of the last request that has failed, or NULL */
 };
 struct original_request {
-	size_t index;	    /* of the container */
+	size_t index;		     /* of the container */
 	const char *method, *action; /* the action is the last part of the engine's path */
 	json_t *body;		     /* owned by the caller; may be NULL */
 };
 /* Borrows the project. `policies` are those that were saved, or NULL if they must be read. */
 void originals_init(struct originals *originals, const struct takeover *project,
 		    const json_t *policies);
-/* Returns the policies that an older agentd has changed, and has not saved. The caller owns them. */
+/* Returns the policies that an older agentd has changed, and has not saved. The caller owns them.
+ */
 json_t *originals_older_policies(const struct takeover *project);
-/* Whether the caller must save the policies now, and then set `is_saved` or call originals_fail(). */
+/* Whether the caller must save the policies now, and then set `is_saved` or call originals_fail().
+ */
 bool originals_need_saving(const struct originals *originals);
 /* Takes ownership of `error`. */
 void originals_fail(struct originals *originals, char *error);

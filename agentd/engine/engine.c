@@ -273,8 +273,8 @@ static void follow_live_restore(struct engine *engine, const json_t *info)
 
 static bool is_in_swarm(const json_t *info)
 {
-	const char *state =
-		json_string_value(json_object_get(json_object_get(info, "Swarm"), "LocalNodeState"));
+	const char *state = json_string_value(
+		json_object_get(json_object_get(info, "Swarm"), "LocalNodeState"));
 
 	return state && *state && !streq(state, "inactive");
 }

@@ -78,7 +78,7 @@ struct engine {
 	bool podman;
 	struct engine_request *reloads; /* the events of the engine itself */
 	bool stops_containers;		/* when it is restarted; Docker without `live-restore` */
-	bool in_swarm; /* such a Docker does not start with `live-restore` */
+	bool in_swarm;			/* such a Docker does not start with `live-restore` */
 	bool apparmor;
 	bool containerd; /* Docker with containerd's image store, whose ids are not configurations
 			  */

@@ -84,10 +84,11 @@ void stored_serve(struct bus_call *call, void *request, void *userdata);
 enum image_store { STORE_DOCKER, STORE_CONTAINERD, STORE_PODMAN };
 /* Describes an inspected image that was asked for as `name`. The caller owns the result. */
 struct image_seen *image_read(const json_t *image, const char *name, enum image_store store);
-/* Returns the name in IMAGE_KEPT that an inspected image must get, or NULL if it has one. The caller
- * frees it. */
+/* Returns the name in IMAGE_KEPT that an inspected image must get, or NULL if it has one. The
+ * caller frees it. */
 char *image_read_new_own_name(const json_t *image, int64_t now_ms);
-/* Whether an image of the Compose project `ns` was built here, and not pulled. `seen` describes it. */
+/* Whether an image of the Compose project `ns` was built here, and not pulled. `seen` describes it.
+ */
 bool image_read_is_local_build(const json_t *image, const struct image_seen *seen,
 			       enum image_store store, const char *ns);
 /* Returns one of the image's references (borrowed), preferably in the repository of `name`, or

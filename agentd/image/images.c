@@ -36,8 +36,8 @@ struct image_job {
 	int64_t room_before;  /* when the pull began */
 	int64_t lacked_bytes; /* what the last attempt has lacked; 0: none has */
 	int room_retries;
-	uint64_t room_pass;   /* see old_images_make_room() */
-	char *warning;	      /* as in struct agent_prepared */
+	uint64_t room_pass; /* see old_images_make_room() */
+	char *warning;	    /* as in struct agent_prepared */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* the name or reference being pulled */

@@ -15,8 +15,12 @@
 /* Each is a table of the family `ip`, and a chain in it. */
 #define CHAIN_USER "filter DOCKER-USER"
 #define CHAIN_NATIVE "docker-bridges filter-FORWARD"
-static const char *const chains[] = { CHAIN_USER, "filter FORWARD", CHAIN_NATIVE, "raw PREROUTING",
-				      "docker-bridges raw-PREROUTING", NULL };
+static const char *const chains[] = { CHAIN_USER,
+				      "filter FORWARD",
+				      CHAIN_NATIVE,
+				      "raw PREROUTING",
+				      "docker-bridges raw-PREROUTING",
+				      NULL };
 
 bool forward_is_chain(const char *table, const char *chain)
 {
@@ -100,7 +104,8 @@ static json_t *list_chain(struct nft_ctx *nft, const char *chain)
 		       : NULL;
 }
 
-static int change(struct nft_ctx *nft, const char *chain, const json_t *list, const struct forward_links *links, bool permit)
+static int change(struct nft_ctx *nft, const char *chain, const json_t *list,
+		  const struct forward_links *links, bool permit)
 {
 	_cleanup_free_ char *commands = forward_commands(list, chain, links, permit);
 

@@ -338,7 +338,8 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 	for (size_t i = 0; i < model->n_links; i++) {
 		const struct filter_link *link = &model->links[i];
 		const struct filter_container *container = container_at(model, link->address);
-		_cleanup_free_ char *mac = link->mac ? xstrdup(link->mac) : address_mac(link->address);
+		_cleanup_free_ char *mac =
+			link->mac ? xstrdup(link->mac) : address_mac(link->address);
 
 		if (!container)
 			continue;

@@ -348,7 +348,8 @@ static int check_ports(const char *option, char *const *values)
 
 	for (; values && *values; values++)
 		if (filter_port_parse(*values, &udp, &port) < 0) {
-			log_error("cannot use %s '%s': it must be PORT or PORT/udp", option, *values);
+			log_error("cannot use %s '%s': it must be PORT or PORT/udp", option,
+				  *values);
 			return -EINVAL;
 		}
 	return 0;
@@ -475,7 +476,8 @@ const struct map *filter_members(const struct filter *filter)
 
 bool filter_lacks_mac(const struct filter *filter, const char *mac)
 {
-	return filter && filter_links_bridge(filter->links) && !filter_links_has(filter->links, mac);
+	return filter && filter_links_bridge(filter->links) &&
+	       !filter_links_has(filter->links, mac);
 }
 
 const struct map *filter_entries(const struct filter *filter)

@@ -93,7 +93,7 @@ struct filter_entry { /* the last entry of one subject */
 	char **sources;	  /* for a head: the namespaces from which it is branched */
 	int64_t *listens; /* for a head: the ports of its tcp routes */
 	size_t n_listens;
-	bool tls; /* for a head: a route needs the HTTPS port */
+	bool tls;  /* for a head: a route needs the HTTPS port */
 	bool http; /* for a head: it has an HTTP route */
 	struct filter_seen {
 		char *service;

@@ -84,7 +84,7 @@ static bool is_iptables(const json_t *chain)
 }
 
 /* Whether the packets pass the chain. The tables of Ployz and of the engines permit them, and
- * Docker gives iptables' chain FORWARD the policy `drop`, which says nothing about them. */
+ * Docker gives iptables' chain FORWARD the policy `drop`, which shows nothing about them. */
 static bool is_suspect(const json_t *chain, const struct permit *permit,
 		       const struct firewall_links *links)
 {
@@ -116,10 +116,11 @@ struct commands {
 static void add_iptables(const struct trial_host *host, const struct permit *permit,
 			 struct commands *commands)
 {
-	_cleanup_free_ char *rule = xasprintf("-I %s %s -j ACCEPT",
-					      permit->forward ? "FORWARD" : "INPUT", permit->iptables);
+	_cleanup_free_ char *rule = xasprintf(
+		"-I %s %s -j ACCEPT", permit->forward ? "FORWARD" : "INPUT", permit->iptables);
 
-	strv_push(&commands->list, xasprintf("%s %s", permit->ipv6 ? "ip6tables" : "iptables", rule));
+	strv_push(&commands->list,
+		  xasprintf("%s %s", permit->ipv6 ? "ip6tables" : "iptables", rule));
 	if (permit->ipv6 ? host->has_ip6tables_file : host->has_iptables_file)
 		strv_push(&commands->list,
 			  xasprintf("sed -i '/^[*]filter/,/^COMMIT/s/^COMMIT/%s\\n&/' %s", rule,
@@ -140,7 +141,8 @@ static void add_nft(const struct trial_host *host, const json_t *chain, const ch
 	commands->has_nft = true;
 	strv_push_unique(&commands->list, xasprintf("nft %s", rule));
 	if (host->nft_file && strstr(host->nft_file, definition))
-		strv_push_unique(&commands->list, xasprintf("sed -i '$a %s' " TRIAL_NFT_FILE, rule));
+		strv_push_unique(&commands->list,
+				 xasprintf("sed -i '$a %s' " TRIAL_NFT_FILE, rule));
 	else
 		commands->unsaved = true;
 }
@@ -152,7 +154,8 @@ static void add_chains(const struct trial_host *host, const struct permit *permi
 	const json_t *items = json_object_get(host->ruleset, "nftables");
 	bool iptables = false;
 
-	for (enum strictness level = DROPS; level > ACCEPTS && !iptables && !commands->list; level--)
+	for (enum strictness level = DROPS; level > ACCEPTS && !iptables && !commands->list;
+	     level--)
 		for (size_t i = 0; i < json_array_size(items); i++) {
 			const json_t *chain = json_object_get(json_array_get(items, i), "chain");
 
@@ -239,9 +242,10 @@ void trial_advice_port(const struct trial_host *host, const struct trial_port *p
 	_cleanup_free_ char *ufw = firewall_port_rule(FIREWALL_UFW, number, protocol);
 	_cleanup_free_ char *firewalld = firewall_port_rule(FIREWALL_FIREWALLD, number, protocol);
 	_cleanup_free_ char *object = xasprintf("%s-%d", protocol, number);
-	_cleanup_free_ char *next = next_step(
-		host, &(struct permit){
-			      .iptables = iptables, .nft = nft, .ufw = ufw, .firewalld = firewalld });
+	_cleanup_free_ char *next = next_step(host, &(struct permit){ .iptables = iptables,
+								      .nft = nft,
+								      .ufw = ufw,
+								      .firewalld = firewalld });
 
 	problem_add(list, PROBLEM_FIREWALL_DROPS, OBJECT_OF(object),
 		    next_local("%s; if the port is closed to strangers on purpose, instead add the "
@@ -274,7 +278,8 @@ char **trial_advice_bypassed(const char *listing)
 			continue;
 		refuses |= !only_passes(*line + 2);
 		if (strv_count(rules) <= BYPASSED_MAX)
-			strv_push(&rules, xstrdup(strv_count(rules) < BYPASSED_MAX ? *line + 2 : "..."));
+			strv_push(&rules,
+				  xstrdup(strv_count(rules) < BYPASSED_MAX ? *line + 2 : "..."));
 	}
 	return refuses ? steal(rules) : NULL;
 }

@@ -157,7 +157,7 @@ void trial_ports_choose(const struct agentd *agentd, const struct firewall_reque
 	if (setup || request->http)
 		add_web(&choice, setup || request->tls);
 	if (setup && agentd_mesh(config))
-		add(&choice, NULL, config->wireguard_port, true);
+		add(&choice, "", config->wireguard_port, true);
 	for (char **listen = request->listens; listen && *listen; listen++)
 		if (int_parse(*listen, 1, UINT16_MAX, &port) == 0)
 			add(&choice, config->gateway_address, port, false);

@@ -321,7 +321,8 @@ static void answer(const struct trial *trial, struct trial_call *call, const jso
 
 static void judge(struct trial *trial, const json_t *counters)
 {
-	_cleanup_json_ json_t *ruleset = has_dropped(trial, counters) ? list_chains(trial->nft) : NULL;
+	_cleanup_json_ json_t *ruleset =
+		has_dropped(trial, counters) ? list_chains(trial->nft) : NULL;
 	_cleanup_free_ char *nft_file = NULL;
 	struct trial_host host = { .ruleset = ruleset,
 				   .links = trial->model.links,

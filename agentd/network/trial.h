@@ -76,7 +76,8 @@ struct trial_host {
 	const char *nft_file; /* its text, or NULL */
 };
 /* Each adds the problem for packets that are dropped, with the commands that permit them. */
-void trial_advice(const struct trial_host *host, enum firewall_path path, struct problem_list *list);
+void trial_advice(const struct trial_host *host, enum firewall_path path,
+		  struct problem_list *list);
 void trial_advice_port(const struct trial_host *host, const struct trial_port *port,
 		       struct problem_list *list);
 /* Returns the operator's rules in nft's text listing of the chain DOCKER-USER, or NULL if none of

@@ -122,8 +122,9 @@ void listings_keep(struct transfer *transfer, const char *standby)
 		return;
 	pair = xasprintf("%s %s %s", transfer->ns, transfer->order->volume, standby);
 	kept = xmalloc(sizeof(*kept));
-	*kept = (struct kept_listing){ steal(transfer->listing), xstrdup(pair),
-				       transfer->listing_usec, time_now_usec() };
+	*kept = (struct kept_listing){ transfer->listing, xstrdup(pair), transfer->listing_usec,
+				       time_now_usec() };
+	transfer->listing = NULL;
 	map_put(&agentd->transfers.listings, key, kept);
 	drop_old(agentd);
 	drop_surplus(agentd, pair);

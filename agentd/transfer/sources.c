@@ -43,8 +43,8 @@ static int refuse_user(const struct agentd *agentd, const json_t *container, con
 
 	if (ns && service) {
 		hint = xasprintf("run `ployzctl scale %s/%s=0`, and " NEXT_REPEAT, ns, service);
-		return failure_set(why, FAILURE_REFUSED, hint, "the running service %s/%s mounts %s",
-				   ns, service, name);
+		return failure_set(why, FAILURE_REFUSED, hint,
+				   "the running service %s/%s mounts %s", ns, service, name);
 	}
 	container_read(container, "", &seen);
 	hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
@@ -60,8 +60,8 @@ const char *sources_find(const struct agentd *agentd, const struct inventory *in
 	const json_t *user = NULL;
 
 	if (*source->name != '/') {
-		const struct engine_volume *volume = sources_volume(
-			agentd, inventory_volumes(inventory), source->name, why);
+		const struct engine_volume *volume =
+			sources_volume(agentd, inventory_volumes(inventory), source->name, why);
 
 		if (!volume || check_owner(agentd, source, why) < 0)
 			return NULL;

@@ -10,10 +10,8 @@
 static char *path_of(const struct agentd *agentd, enum mark mark, const char *name)
 {
 	static const char *const names[] = {
-		[MARK_GUARDED] = "guarded",
-		[MARK_POOL] = "pool",
-		[MARK_RECEIVED] = "received",
-		[MARK_CAPTURED] = "captured",
+		[MARK_GUARDED] = "guarded",	  [MARK_POOL] = "pool",
+		[MARK_RECEIVED] = "received",	  [MARK_CAPTURED] = "captured",
 		[MARK_TAKEN_OVER] = "taken-over",
 	};
 

@@ -1,5 +1,5 @@
-/* Address watch: tells the packet filter the MAC addresses that the engine has chosen itself. Docker
- * 28 gives a random one to a container that Docker 20.10 has created, at each start. */
+/* Address watch: gives the packet filter the MAC addresses that the engine has chosen itself.
+ * Docker 28 gives a random one to a container that Docker 20.10 has created, at each start. */
 #include "agentd/watch/watch.h"
 #include "agentd/agentd.h"
 
@@ -16,7 +16,8 @@ struct pairs address_watch_read(const json_t *list, const char *network)
 		_cleanup_free_ char *usual = NULL;
 
 		if (json_unpack((json_t *)item, "{s:{s:{s:{s:s, s:s}}}}", "NetworkSettings",
-				"Networks", network, "IPAddress", &address, "MacAddress", &mac) < 0 ||
+				"Networks", network, "IPAddress", &address, "MacAddress",
+				&mac) < 0 ||
 		    !instance_address_valid(address))
 			continue;
 		usual = address_mac(address);

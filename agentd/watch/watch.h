@@ -79,8 +79,8 @@ void bridge_watch_clear(struct bridge_watch *watch);
 struct address_watch {
 	struct engine_request *request;
 };
-/* Reads the engine's list of containers (pure). Returns the addresses on `network` whose MAC address
- * is not the usual one, each with its MAC address. The caller owns them. */
+/* Reads the engine's list of containers (pure). Returns the addresses on `network` whose MAC
+ * address is not the usual one, each with its MAC address. The caller owns them. */
 struct pairs address_watch_read(const json_t *list, const char *network);
 void address_watch_poll(struct agentd *agentd);
 void address_watch_clear(struct address_watch *watch);

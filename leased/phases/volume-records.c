@@ -26,7 +26,9 @@ enum phase_result phase_survey_start(struct rollout *r)
 /* The size of a snapshot decides whether it is copied. Returns true while it is being measured. */
 static bool measures(struct rollout *r)
 {
-	const struct volume_list list = { .ns = (char *)r->ns, .volumes = r->request->change->volumes, .measure = true };
+	const struct volume_list list = { .ns = (char *)r->ns,
+					  .volumes = r->request->change->volumes,
+					  .measure = true };
 	const struct volume_copy *copy = change_snapshot(r);
 	const struct volume_listed *listed = NULL;
 	struct rpc *rpc = NULL;

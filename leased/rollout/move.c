@@ -97,7 +97,8 @@ bool move_has_passes(const struct move *move)
 
 enum side move_retired(const struct move *move)
 {
-	return move->survey.role == ROLE_MOVE && !move->survey.original ? SIDE_SOURCE : SIDE_RETIRED;
+	return move->survey.role == ROLE_MOVE && !move->survey.original ? SIDE_SOURCE
+									: SIDE_RETIRED;
 }
 
 char *move_origin(const struct move *move)

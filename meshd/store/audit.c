@@ -123,7 +123,8 @@ static void read_next(struct part *part)
 						      .live = on_live,
 						      .lost = on_lost };
 	const struct meshd *meshd = part->audit->meshd;
-	_cleanup_(strv_freep) char **filters = audit_filters(part->reading.stream, part->audit->namespaces);
+	_cleanup_(strv_freep) char **filters =
+		audit_filters(part->reading.stream, part->audit->namespaces);
 	const struct stream_follow_options options = {
 		.domain = part->reads_store ? STORE_DOMAIN : meshd->machine,
 		.stream = streams_rows[part->reading.stream].name,
@@ -137,8 +138,8 @@ static void read_next(struct part *part)
 	part->follow = stream_follow_new(meshd->bus, &options, &ops, part);
 }
 
-struct audit *audit_start(struct meshd *meshd, bool whole, char *const *namespaces, uint64_t limit_usec, audit_fn fn,
-			  void *userdata)
+struct audit *audit_start(struct meshd *meshd, bool whole, char *const *namespaces,
+			  uint64_t limit_usec, audit_fn fn, void *userdata)
 {
 	struct audit *audit = xmalloc(sizeof(*audit));
 	const struct poll *poll = meshd->poll;

@@ -320,7 +320,8 @@ struct audit_reading {
 };
 void audit_compare(const struct audit_reading *reading, struct suspects *suspects);
 /* Returns the filters for the stream's entries of the cluster itself, and for the heads and secrets
- * of these namespaces. Returns NULL, for all entries, if `namespaces` is. The caller owns the list. */
+ * of these namespaces. Returns NULL, for all entries, if `namespaces` is. The caller owns the list.
+ */
 char **audit_filters(enum streams_id stream, char *const *namespaces);
 /* Whether the mirror lacks the last entry of a subject, although it has later entries. */
 bool audit_finds_hole(const struct audit_reading *reading);
@@ -338,8 +339,8 @@ typedef void (*audit_fn)(bool complete, void *userdata);
 #define AUDIT_SHORT_USEC 1000000ull /* time limit for an audit of the last entries */
 /* Adds the suspects to meshd->audits. Without `whole`, only the last entries of the subjects on
  * which a change is based are compared. `namespaces` limits them as in audit_filters(). */
-struct audit *audit_start(struct meshd *meshd, bool whole, char *const *namespaces, uint64_t limit_usec, audit_fn fn,
-			  void *userdata);
+struct audit *audit_start(struct meshd *meshd, bool whole, char *const *namespaces,
+			  uint64_t limit_usec, audit_fn fn, void *userdata);
 void audit_free(struct audit *audit);
 /* The audits in the background. Times are CLOCK_BOOTTIME. */
 struct audits {

@@ -303,7 +303,8 @@ void usage_serve(struct bus_call *call, void *request, void *userdata)
 		usage = meshd->usage = xcalloc(1, sizeof(*usage));
 		usage->meshd = meshd;
 		usage->answer = codec_new(&store_usage_schema);
-		usage->audit = audit_start(meshd, false, wanted->namespaces, AUDIT_SHORT_USEC, on_audited, usage);
+		usage->audit = audit_start(meshd, false, wanted->namespaces, AUDIT_SHORT_USEC,
+					   on_audited, usage);
 	}
 	*array_add(usage->calls, usage->n_calls) = call;
 	if (usage->accounting)

@@ -27,7 +27,8 @@ static const struct codec_schema namespace_usage_schema = SCHEMA(namespace_usage
 static const struct codec_field store_usage_request_fields[] = {
 	FIELD(struct store_usage_request, brief, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "leave out the namespaces, whose sizes need a header of every entry"),
-	FIELD(struct store_usage_request, namespaces, CODEC_STRV, .note = "only these are searched for damage; none: all"),
+	FIELD(struct store_usage_request, namespaces, CODEC_STRV,
+	      .note = "only these are searched for damage; none: all"),
 	FIELD_END,
 };
 const struct codec_schema store_usage_request_schema = SCHEMA(store_usage_request);

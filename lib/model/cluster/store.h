@@ -22,7 +22,7 @@ struct namespace_usage {
 };
 struct store_usage_request { /* meshd.store.usage */
 	bool brief;	     /* leave out the namespaces */
-	char **namespaces; /* only these are searched for damage; NULL: all */
+	char **namespaces;   /* only these are searched for damage; NULL: all */
 };
 struct store_usage {
 	int64_t generation;

@@ -56,7 +56,8 @@ const struct codec_schema lease_view_schema = {
 };
 
 static const struct codec_field lease_list_request_fields[] = {
-	FIELD(struct lease_list_request, namespaces, CODEC_STRV, .note = "if set, the free leases of other namespaces are left out"),
+	FIELD(struct lease_list_request, namespaces, CODEC_STRV,
+	      .note = "if set, the free leases of other namespaces are left out"),
 	FIELD_END,
 };
 const struct codec_schema lease_list_request_schema = SCHEMA(lease_list_request);

@@ -61,7 +61,7 @@ struct probe {
 	size_t n_images;
 	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
 	char **gateway_https;  /* the same for HTTPS, while a route needs it */
-	bool passes_https; /* the gateway has those also without a route, for its fallback */
+	bool passes_https;     /* the gateway has those also without a route, for its fallback */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
 	char **features;
 	struct obstacle *obstacles;

@@ -142,11 +142,14 @@ static void note_earlier_attempts(const struct move_survey *survey, char ***line
 		const struct volume_copy *copy = &survey->target->copies[i];
 
 		if (copy->state == COPY_REPLACED && streq(copy->volume, survey->volume))
-			strv_push(lines,
-				  xasprintf("warning: an earlier attempt has left engine volume %s on "
-					    "machine %s, which may have writes that %s lacks; it stays, "
-					    "and is not used",
-					    copy->engine_name, survey->to, survey->original));
+			strv_push(
+				lines,
+				xasprintf(
+					"warning: an earlier attempt has left engine volume %s on "
+					"machine %s, which may have writes that %s lacks; it "
+					"stays, "
+					"and is not used",
+					copy->engine_name, survey->to, survey->original));
 	}
 }
 
@@ -260,7 +263,8 @@ static int refuse(const struct move_survey *survey, const char *machine, const c
 
 	return failure_set(failure, FAILURE_REFUSED, hint,
 			   "cannot %s volume %s/%s: on machine %s, %s",
-			   survey->original ? "take over" : verbs[survey->role], survey->ns, survey->volume, machine, reason);
+			   survey->original ? "take over" : verbs[survey->role], survey->ns,
+			   survey->volume, machine, reason);
 }
 
 /* A sealed or confirmed copy that the head names is left from an earlier deploy, and agentd is

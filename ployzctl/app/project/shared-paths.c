@@ -27,7 +27,8 @@ static bool may_hold_data(const char *path)
 					      "/sys" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		if (mount_path_is_within(path, others[i]) && !mount_path_is_within(path, "/dev/shm"))
+		if (mount_path_is_within(path, others[i]) &&
+		    !mount_path_is_within(path, "/dev/shm"))
 			return false;
 	return *path == '/' && host_path_holds_data(path);
 }
@@ -39,7 +40,8 @@ static char **paths_of(const struct original *original, const struct manifest *m
 	for (size_t i = 0; i < original->mounts.count; i++) {
 		const struct pair *mount = &original->mounts.items[i];
 
-		if (may_hold_data(mount->value) && !strv_contains(original->read_only, mount->key) &&
+		if (may_hold_data(mount->value) &&
+		    !strv_contains(original->read_only, mount->key) &&
 		    is_mounted(manifest, mount->value))
 			strv_push_unique(&paths, xstrdup(mount->value));
 	}
@@ -90,19 +92,21 @@ char **shared_paths_lines(const struct takeover *found, const struct manifest *m
 
 		if (!paths)
 			continue;
-		strv_push(&lines, xasprintf("warning: container %s and its successor share %s, whose "
-					    "data is damaged if Compose starts it again",
-					    original->name, list));
+		strv_push(&lines,
+			  xasprintf("warning: container %s and its successor share %s, whose "
+				    "data is damaged if Compose starts it again",
+				    original->name, list));
 		strv_push(&names, xstrdup(original->name));
 		files_are_known &= add_renames(&renames, original);
 	}
 	if (!lines)
 		return NULL;
 	containers = strv_join(names, " ");
-	strv_push(&lines, xasprintf("After the takeover, %srun on machine %s, so that no `docker "
-				    "compose up` can start %s:",
-				    files_are_known ? "" : "remove the project's Compose files and ",
-				    found->machine, names[1] ? "them" : "it"));
+	strv_push(&lines,
+		  xasprintf("After the takeover, %srun on machine %s, so that no `docker "
+			    "compose up` can start %s:",
+			    files_are_known ? "" : "remove the project's Compose files and ",
+			    found->machine, names[1] ? "them" : "it"));
 	strv_push(&lines, xasprintf("  docker rm %s", containers));
 	for (char **command = renames; command && *command; command++)
 		strv_push(&lines, xasprintf("  %s", *command));

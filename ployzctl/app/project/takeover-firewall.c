@@ -12,7 +12,8 @@ static void add_routes(const struct manifest *manifest, struct firewall_request 
 			request->http |= route->http != NULL;
 			request->tls |= route->http && route->http->options.tls.mode;
 			if (route->tcp)
-				strv_push(&request->listens, xasprintf("%d", (int)route->tcp->listen));
+				strv_push(&request->listens,
+					  xasprintf("%d", (int)route->tcp->listen));
 		}
 }
 
@@ -45,8 +46,8 @@ static void take_problem(const struct problem *problem, const char *machine, boo
 
 static void warn_of_gap(const struct machine_answer *answer)
 {
-	_cleanup_free_ char *gap =
-		answer->value ? firewall_report_gap(answer->value) : xstrdup(answer->failure.message);
+	_cleanup_free_ char *gap = answer->value ? firewall_report_gap(answer->value)
+						 : xstrdup(answer->failure.message);
 
 	if (gap)
 		terminal_line(stderr,

@@ -185,11 +185,14 @@ static void add_stopping_engines(const struct listing *l, bool in_swarm, const c
 /* agentd learns of a new swarm only at Docker's next start, and an older agentd never does. */
 static void add_engines(const struct listing *l)
 {
-	add_stopping_engines(l, true, "before an upgrade of Docker, move the replicas away with `ployzctl machine drain MACHINE`");
-	add_stopping_engines(l, false,
-			     "there, unless Docker is in a swarm, put `{\"live-restore\": true}` into "
-			     "/etc/docker/daemon.json beside its other settings, and run `systemctl "
-			     "reload docker`");
+	add_stopping_engines(l, true,
+			     "before an upgrade of Docker, move the replicas away with `ployzctl "
+			     "machine drain MACHINE`");
+	add_stopping_engines(
+		l, false,
+		"there, unless Docker is in a swarm, put `{\"live-restore\": true}` into "
+		"/etc/docker/daemon.json beside its other settings, and run `systemctl "
+		"reload docker`");
 }
 
 /* --- data */

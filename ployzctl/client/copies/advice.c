@@ -213,10 +213,11 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	_cleanup_free_ char *command = inventory_rm_command(item);
 
 	if (item->state == ITEM_REPLACED && item->head && !item->head->revision)
-		return xasprintf("a first deploy or takeover has failed on it, and its source may have "
-				 "newer data; take any missing writes from engine volume %s, and then "
-				 "run `ployzctl %s`",
-				 item->copy->engine_name, command);
+		return xasprintf(
+			"a first deploy or takeover has failed on it, and its source may have "
+			"newer data; take any missing writes from engine volume %s, and then "
+			"run `ployzctl %s`",
+			item->copy->engine_name, command);
 	if (row && ancestry_has_succeeded(row, item->copy))
 		return ancestry_ahead_step(item->ns, row, item->machine, item->generation);
 	if (record && record->state == ITEM_UNREACHABLE)

@@ -140,7 +140,9 @@ int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
 		     enum inventory_depth depth, struct inventory *ret, struct failure *failure)
 {
 	char *volumes[] = { (char *)volume, NULL };
-	const struct volume_list list = { .ns = (char *)ns, .volumes = volume ? volumes : NULL, .measure = depth == INVENTORY_SIZES };
+	const struct volume_list list = { .ns = (char *)ns,
+					  .volumes = volume ? volumes : NULL,
+					  .measure = depth == INVENTORY_SIZES };
 	int r = 0;
 
 	if (!ret->snapshot) {

@@ -123,8 +123,10 @@ int deploy_task_measure(struct deploy_task *task)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(moves_freep) struct moves *moves = NULL;
 
-	if ((task->takeover ? moves_measure_takeover(ctl, task->plan, task->takeover, &moves, &failure)
-			    : moves_measure(ctl, task->plan, origin, room_claim_of(task->verb), &moves, &failure)) < 0)
+	if ((task->takeover
+		     ? moves_measure_takeover(ctl, task->plan, task->takeover, &moves, &failure)
+		     : moves_measure(ctl, task->plan, origin, room_claim_of(task->verb), &moves,
+				     &failure)) < 0)
 		return await_report(ctl, &failure);
 	if (!moves && task->plan->n_refusals)
 		return deploy_task_refuse(task, task->plan);

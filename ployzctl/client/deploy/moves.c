@@ -15,7 +15,7 @@ struct listing {
 struct moves {
 	const struct plan *plan;
 	struct takeover *takeover; /* may be NULL */
-	struct map listings; /* machine and namespace → struct listing */
+	struct map listings;	   /* machine and namespace → struct listing */
 	struct move_survey *surveys;
 	size_t count;
 };
@@ -235,11 +235,11 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 
 	if (survey->original && copy->bytes < 0)
 		return;
-	terminal_line(to,
-		      "volume %s/%s %s %s machine %s%s%s: %s in %llu file%s; free space there: %s",
-		      survey->ns, survey->volume, actions[survey->original ? ROLE_BRANCH : survey->role], here ? "on" : "from",
-		      survey->from, here ? "" : " to ", here ? "" : survey->to, size,
-		      (unsigned long long)known(copy->files), copy->files == 1 ? "" : "s", space);
+	terminal_line(
+		to, "volume %s/%s %s %s machine %s%s%s: %s in %llu file%s; free space there: %s",
+		survey->ns, survey->volume, actions[survey->original ? ROLE_BRANCH : survey->role],
+		here ? "on" : "from", survey->from, here ? "" : " to ", here ? "" : survey->to,
+		size, (unsigned long long)known(copy->files), copy->files == 1 ? "" : "s", space);
 }
 
 void moves_print(const struct moves *moves, FILE *to)

@@ -121,7 +121,8 @@ static void ask_all(struct status *status, struct requests *requests)
 	workload_begin(&status->workload);
 	if (status->doctor && !status->skips_firewalls)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines,
-				 &(struct firewall_request){ .purpose = FIREWALL_FOR_DOCTOR }, usec);
+				 &(struct firewall_request){ .purpose = FIREWALL_FOR_DOCTOR },
+				 usec);
 	if (asks_only_daemons(status)) {
 		answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes,
 				 usec);
@@ -132,9 +133,12 @@ static void ask_all(struct status *status, struct requests *requests)
 	if (has_tls(status->snapshot))
 		answers_ask(ctl, &requests->certificates, SUBJECT_CERT_LIST, ctl->machine, NULL,
 			    usec);
-	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine, &(struct lease_list_request){ status->present }, usec);
+	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine,
+		    &(struct lease_list_request){ status->present }, usec);
 	answers_ask(ctl, &requests->usage, SUBJECT_STORE_USAGE, ctl->machine,
-		    &(struct store_usage_request){ .brief = is_brief(status), .namespaces = status->present }, usec);
+		    &(struct store_usage_request){ .brief = is_brief(status),
+						   .namespaces = status->present },
+		    usec);
 	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes, usec);
 }
 

@@ -272,8 +272,8 @@ void firewall_try(struct ployzctl *ctl, char *const *machines)
 			report ? firewall_report_gap(report) : xstrdup(answer->failure.message);
 
 		for (size_t j = 0; report && j < report->found.n_problems; j++)
-			terminal_line(stderr, "warning: on machine %s, %s; there, %s", answer->machine,
-				      report->found.problems[j].what,
+			terminal_line(stderr, "warning: on machine %s, %s; there, %s",
+				      answer->machine, report->found.problems[j].what,
 				      report->found.problems[j].next ?: "run `ployzctl doctor`");
 		if (gap)
 			terminal_line(stderr, "warning: cannot test the firewall of machine %s: %s",

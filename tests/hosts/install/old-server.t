@@ -43,7 +43,7 @@ has_stored() { # has_stored SITE COUNT
 
 both_take_rows() {
 	for site in shop blog; do
-		within 120 has_stored $site $(($(grep -c stored "$work/$site") + 6)) || return
+		within 120 has_stored "$site" $(($(grep -c stored "$work/$site") + 6)) || return
 	done
 }
 
@@ -72,7 +72,7 @@ is_down_briefly() { # is_down_briefly SITE
 
 answer_everywhere() {
 	for machine in m1 m2; do
-		request shop all $machine && request blog all $machine || return
+		request shop all "$machine" && request blog all "$machine" || return
 	done
 }
 
@@ -93,8 +93,8 @@ ca_start() {
 
 # The rules and their file are those of a provider's image.
 firewall_start() {
-	mkdir "$root/etc/iptables"
-	cat >"$root/etc/iptables/rules.v4" <<-END
+	mkdir "$old_root/etc/iptables"
+	cat >"$old_root/etc/iptables/rules.v4" <<-END
 	*filter
 	-A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT
 	-A INPUT -p icmp -j ACCEPT
@@ -104,7 +104,7 @@ firewall_start() {
 	-A FORWARD -j REJECT --reject-with icmp-host-prohibited
 	COMMIT
 	END
-	cat >"$root/etc/systemd/system/rules.service" <<-END
+	cat >"$old_root/etc/systemd/system/rules.service" <<-END
 	[Unit]
 	Before=docker.service
 	[Service]
@@ -139,9 +139,9 @@ images_import() {
 
 # project NAME SOURCE: ann's copy of the file has the route.
 project() {
-	mkdir -p "$root/srv/$1" "$home/$1"
-	printf 'FROM app:1\nCOPY Dockerfile /\n' | tee "$home/$1/Dockerfile" >"$root/srv/$1/Dockerfile"
-	cat >"$root/srv/$1/compose.yaml" <<-END
+	mkdir -p "$old_root/srv/$1" "$home/$1"
+	printf 'FROM app:1\nCOPY Dockerfile /\n' | tee "$home/$1/Dockerfile" >"$old_root/srv/$1/Dockerfile"
+	cat >"$old_root/srv/$1/compose.yaml" <<-END
 	name: $1
 	networks: {edge: {external: true}}
 	volumes: {data: {}}
@@ -155,14 +155,14 @@ project() {
 	    volumes: ["data:/data"]
 	END
 	echo "    x-ployz: {routes: [{http: {port: 8080, hosts: [$1.example], tls: auto}}]}" |
-		cat "$root/srv/$1/compose.yaml" - >"$home/$1/compose.yaml"
+		cat "$old_root/srv/$1/compose.yaml" - >"$home/$1/compose.yaml"
 	must compose "$1" up -d
 }
 
 # proxy_write GLOBAL-OPTIONS PORTS
 proxy_write() {
-	mkdir -p "$root/srv/proxy"
-	cat >"$root/srv/proxy/Caddyfile" <<-END
+	mkdir -p "$old_root/srv/proxy"
+	cat >"$old_root/srv/proxy/Caddyfile" <<-END
 	{
 	acme_ca https://ca.example:14000/dir
 	acme_ca_root /bin/ca.pem
@@ -170,8 +170,8 @@ proxy_write() {
 	$1
 	}
 	END
-	printf '%s.example {\nreverse_proxy %s-web-1:8080\n}\n' shop shop blog blog >>"$root/srv/proxy/Caddyfile"
-	cat >"$root/srv/proxy/compose.yaml" <<-END
+	printf '%s.example {\nreverse_proxy %s-web-1:8080\n}\n' shop shop blog blog >>"$old_root/srv/proxy/Caddyfile"
+	cat >"$old_root/srv/proxy/compose.yaml" <<-END
 	networks: {edge: {external: true}}
 	volumes: {data: {}}
 	services:
@@ -198,11 +198,11 @@ follow_firewall_steps() {
 
 follow_proxy_steps() {
 	printf '%s\n' "$out" "$err" >"$work/steps"
-	grep -o 'gateway-fallback-.*' "$work/steps" >>"$root/etc/ployz/ployz.conf" &&
+	grep -o 'gateway-fallback-.*' "$work/steps" >>"$old_root/etc/ployz/ployz.conf" &&
 		on m1 sh -ec "$(grep -o 'systemctl restart [a-z -]*' "$work/steps")" || return
 	proxy_write "$(sed -n '/^ *servers {/,/^       }/p' "$work/steps")" \
 		"$(sed -n 's/^ *\(127.0.0.1:[0-9]*:[0-9]*\)$/"\1"/p' "$work/steps" | paste -sd,)"
-	sed -n '/^ *http:.. {/,/}/p' "$work/steps" >>"$root/srv/proxy/Caddyfile"
+	sed -n '/^ *http:.. {/,/}/p' "$work/steps" >>"$old_root/srv/proxy/Caddyfile"
 	grep -q 'docker compose up -d. in /srv/proxy' "$work/steps" && compose proxy up -d
 }
 
@@ -212,12 +212,12 @@ server m1 12
 server m2 13
 account m1 root
 account m2 root
-root=$(lab_root m1)
+old_root=$(lab_root m1)
 name ca.example 10.9.0.4 m1 m2 m4
 name 'shop.example blog.example' 10.9.0.1 m1 m2
 must lab_apt m1 update
 must lab_apt m1 install docker.io
-cp "$BUILD/compose/docker-compose" "$root/usr/local/bin/"
+cp "$BUILD/compose/docker-compose" "$old_root/usr/local/bin/"
 ca_start
 firewall_start
 images_import
@@ -233,7 +233,7 @@ must compose shop up -d
 must within 60 request shop 0
 restart_ms=$(($(date +%s%3N) - begin))
 for site in shop blog; do
-	visit $site >>"$work/$site" &
+	visit "$site" >>"$work/$site" &
 	end_later $!
 done
 must both_take_rows
@@ -278,8 +278,8 @@ is "$(lost_rows blog) $(failures shop)" '0 0' '  no row is lost, and the other s
 ok 'both sites answer on every machine' within 60 answer_everywhere
 
 # An upgrade keeps the image store, which the script in sbin would change.
-cp -r --remove-destination "$BUILD/docker/usr" "$root/"
-mv "$root/usr/libexec/docker/dockerd" "$root/usr/sbin/dockerd"
+cp -r --remove-destination "$BUILD/docker/usr" "$old_root/"
+mv "$old_root/usr/libexec/docker/dockerd" "$old_root/usr/sbin/dockerd"
 must on m1 systemctl restart containerd docker
 like "$(on m1 docker version --format '{{.Server.Version}}')" '^(2[89]|[3-9][0-9])\.' 'Docker is upgraded'
 ok '  and both sites answer on every machine' within 90 answer_everywhere || lab_explain m1

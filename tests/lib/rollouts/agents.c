@@ -332,7 +332,8 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 		return NULL;
 	}
 	if (subject == SUBJECT_COPY_LIST)
-		return w->options.takeover ? project_list(w, request) : codec_new(&volume_listed_schema);
+		return w->options.takeover ? project_list(w, request)
+					   : codec_new(&volume_listed_schema);
 	if (subject != SUBJECT_AGENT_LIST && refuses(w, a, command, needs_lock, failure))
 		return NULL;
 	if (is_takeover && !store_head(w, command->ns)->head->open) {

@@ -194,7 +194,8 @@ static void copy_request(struct flight *f, const void *request)
 	    f->subject == SUBJECT_ROUTED_DRAINED || f->subject == SUBJECT_PEERS)
 		return;
 	if (f->subject == SUBJECT_AGENT_TAKEOVER || project_copies_with(f->subject) ||
-	    ((f->subject == SUBJECT_AGENT_START || f->subject == SUBJECT_COPY_LIST) && f->world->options.takeover)) {
+	    ((f->subject == SUBJECT_AGENT_START || f->subject == SUBJECT_COPY_LIST) &&
+	     f->world->options.takeover)) {
 		f->whole = codec_copy(subjects[f->subject].request, request);
 		return;
 	}

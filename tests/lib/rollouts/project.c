@@ -208,8 +208,8 @@ static struct volume_step *receive(struct world *w, const struct volume_order *o
 
 static struct volume_step *send_pass(struct world *w, const struct volume_send *send)
 {
-	struct sim_copy *copy = (struct sim_copy *)project_copy(w, send->volume,
-								strtoll(send->ticket.token, NULL, 10));
+	struct sim_copy *copy = (struct sim_copy *)project_copy(
+		w, send->volume, strtoll(send->ticket.token, NULL, 10));
 	const char *obstacle = send->final ? final_obstacle(w, send->volume) : NULL;
 
 	if (!copy || obstacle)
@@ -225,7 +225,8 @@ static struct volume_step *send_pass(struct world *w, const struct volume_send *
 
 static struct volume_step *confirm(struct world *w, const struct volume_order *order)
 {
-	struct sim_copy *copy = (struct sim_copy *)project_copy(w, order->volume, order->generation);
+	struct sim_copy *copy =
+		(struct sim_copy *)project_copy(w, order->volume, order->generation);
 	struct volume_step *step = step_new(VOLUME_STEP_DONE, NULL);
 	const bool is_complete = order->origin || (copy && copy->has_final_pass);
 

@@ -139,6 +139,7 @@ keep() {
 }
 
 bus_start || bail 'the bus did not start'
+# shellcheck disable=SC2119 # the default streams
 streams_make || bail "no streams: $(cat "$work/out")"
 for wrong in 8080 localhost:8080 192.0.2.1:8080 127.0.0.1 "$gateway" "$secure"; do
 	routed_more="$usual --gateway-fallback-https $wrong"

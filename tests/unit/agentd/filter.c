@@ -46,7 +46,8 @@ static void add_container(struct words *words, char **parts)
 	words->containers[model->n_containers++] =
 		(struct filter_container){ parts[0], parts[1], address, local, false };
 	if (parts[3])
-		words->links[model->n_links++] = (struct filter_link){ atoi(parts[3]), address, NULL };
+		words->links[model->n_links++] =
+			(struct filter_link){ atoi(parts[3]), address, NULL };
 }
 
 static void add_word(struct words *words, const char *word)
@@ -513,7 +514,7 @@ static void test_packet_fields(void)
 
 static void test_variants(void)
 {
-	static const struct filter_link stale = { 9, "10.101.1.9" };
+	static const struct filter_link stale = { 9, "10.101.1.9", NULL };
 	struct words *words = words_new("ployz0", "10.101.1.1", NULL);
 	_cleanup_free_ char *rules = NULL;
 

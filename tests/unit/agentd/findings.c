@@ -8,8 +8,9 @@ static json_t *json_of(const char *text)
 {
 	_cleanup_free_ char *copy = xstrdup(text);
 
-	for (char *p = copy; p && (p = strchr(p, '\''));)
-		*p = '"';
+	for (char *p = copy; p && *p; p++)
+		if (*p == '\'')
+			*p = '"';
 	return copy ? json_loads(copy, 0, NULL) : NULL;
 }
 

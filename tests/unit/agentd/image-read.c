@@ -157,8 +157,9 @@ static void own_name(void)
 		{ "a later name has its own time", "1970-01-01T00:01:10Z", 70000 },
 	};
 	_cleanup_free_ char *id = xasprintf("sha256:%064d", 0), *name = NULL, *second = NULL;
-	_cleanup_json_ json_t *image = json_pack("{s:s, s:[s], s:{s:s}}", "Id", id, "RepoTags", "a.test/a:1.2",
-						 "Metadata", "LastTagTime", "1970-01-01T00:00:05Z");
+	_cleanup_json_ json_t *image =
+		json_pack("{s:s, s:[s], s:{s:s}}", "Id", id, "RepoTags", "a.test/a:1.2", "Metadata",
+			  "LastTagTime", "1970-01-01T00:00:05Z");
 
 	name = image_read_new_own_name(image, 60000);
 	is(name, IMAGE_KEPT ":0000000000000000.5000.60000", "the own name has two times");
@@ -168,7 +169,8 @@ static void own_name(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(image_seen_freep) struct image_seen *seen = NULL;
 
-		json_object_set_new(image, "Metadata", json_pack("{s:s}", "LastTagTime", rows[i].last));
+		json_object_set_new(image, "Metadata",
+				    json_pack("{s:s}", "LastTagTime", rows[i].last));
 		seen = image_read(image, "a.test/a:1.2", STORE_DOCKER);
 		is_int(seen->tagged_ms, rows[i].expected_ms, rows[i].what);
 	}

@@ -2,9 +2,10 @@
  *
  * A container is its one-letter name and its stage, followed by `!` if its restart policy is
  * `always`, by `?` if it is `on-failure`, and by `-` if it did not run. Its policy is on the disk
- * already, unless the row's first container has a `*`. An event is `NAME:STATUS` for an answer of the engine
- * (0: none came), `check`, or `return`. The trace has the requests that are due at the beginning
- * and after each event, between bars, and then the answers to an order to stop and to start. */
+ * already, unless the row's first container has a `*`. An event is `NAME:STATUS` for an answer of
+ * the engine (0: none came), `check`, or `return`. The trace has the requests that are due at the
+ * beginning and after each event, between bars, and then the answers to an order to stop and to
+ * start. */
 #include "agentd/deploy/takeover.h"
 
 #define BLOCKS_GUARDED
@@ -105,7 +106,7 @@ static json_t *read_containers(struct takeover *project, const char *text)
 					   .starts_at_boot = strchr(*word, '!'),
 					   .running = !strchr(*word, '-') };
 	policies = originals_older_policies(project);
-	for (size_t i = 0; i < project->n_containers; i++)
+	for (size_t i = 0; words && words[i]; i++)
 		if (strchr(words[i], '?'))
 			json_object_set_new(policies, project->containers[i].id,
 					    json_pack("{s:s}", "Name", "on-failure"));
@@ -114,8 +115,7 @@ static json_t *read_containers(struct takeover *project, const char *text)
 
 static void trace_requests(struct originals *originals, struct strbuf *trace)
 {
-	if (json_object_size(originals->policies) &&
-	    originals_need_saving(originals)) {
+	if (json_object_size(originals->policies) && originals_need_saving(originals)) {
 		originals->is_saved = true;
 		strbuf_puts(trace, "save ");
 	}
@@ -126,7 +126,8 @@ static void trace_requests(struct originals *originals, struct strbuf *trace)
 		strbuf_printf(trace, "%s %s ", next.action,
 			      originals->project->containers[next.index].name);
 		if (policy)
-			strbuf_printf(trace, "%s ", json_string_value(json_object_get(policy, "Name")));
+			strbuf_printf(trace, "%s ",
+				      json_string_value(json_object_get(policy, "Name")));
 	}
 }
 
@@ -207,10 +208,13 @@ static void heads(void)
 		const char *name, *head;
 		bool expected;
 	} cases[] = {
-		{ "a takeover has replaced the originals", "'revision':1,'verb':'takeover'," SERVICES, true },
+		{ "a takeover has replaced the originals",
+		  "'revision':1,'verb':'takeover'," SERVICES, true },
 		{ "an ordinary deploy has not", "'revision':1,'verb':'deploy'," SERVICES, false },
-		{ "a later deploy changes nothing", "'revision':2,'verb':'deploy'," EARLIER "," SERVICES, true },
-		{ "the removal of the services does", "'revision':2,'verb':'remove'," EARLIER, false },
+		{ "a later deploy changes nothing",
+		  "'revision':2,'verb':'deploy'," EARLIER "," SERVICES, true },
+		{ "the removal of the services does", "'revision':2,'verb':'remove'," EARLIER,
+		  false },
 		{ "also if the name is used again",
 		  "'revision':3,'first_revision':3,'verb':'deploy'," EARLIER "," SERVICES, false },
 	};

@@ -77,7 +77,8 @@ static void advice(void)
 		_cleanup_(strv_freep) char **parts = NULL;
 		_cleanup_free_ char *problem = NULL;
 
-		trial_advice(&(struct trial_host){ .ruleset = ruleset, .links = links }, rows[i].path, &list);
+		trial_advice(&(struct trial_host){ .ruleset = ruleset, .links = links },
+			     rows[i].path, &list);
 		problem = problem_text(&list.problems[0]);
 		parts = strv_split(problem, "`");
 
@@ -85,12 +86,14 @@ static void advice(void)
 	}
 }
 
-#define RULE(family, table, chain, parts) \
+#define RULE(family, table, chain, parts)                                                  \
 	",{\"rule\":{\"family\":\"" family "\",\"table\":\"" table "\",\"chain\":\"" chain \
 	"\",\"expr\":[" parts "]}}"
-#define REJECTING CHAIN("ip", "filter", "INPUT", "input", "accept") \
+#define REJECTING                                         \
+	CHAIN("ip", "filter", "INPUT", "input", "accept") \
 	RULE("ip", "filter", "INPUT", "{\"counter\":{}},{\"xt\":null}")
-#define BANNING CHAIN("inet", "bans", "in", "input", "accept") \
+#define BANNING                                        \
+	CHAIN("inet", "bans", "in", "input", "accept") \
 	RULE("inet", "bans", "in", "{\"match\":{}},{\"drop\":null}")
 #define IPTABLES "iptables -I INPUT -p tcp --dport 80 -j ACCEPT"
 #define NFT "insert rule inet host in tcp dport 80 accept"

@@ -75,9 +75,9 @@ static void ask(const struct words *options, const char *const *input, struct st
 				     "'machine':'m1','since':'then'}}");
 	struct volume_row volumes[VOLUMES];
 	struct move *moves[] = { &volumes[0].move, &volumes[1].move };
-	struct deploy_request request = { .relocation = word(options, "relocation")
-								? &(struct relocation){ .rate = 1 }
-								: NULL };
+	struct relocation relocation = { .rate = 1 };
+	struct deploy_request request = { .relocation = word(options, "relocation") ? &relocation
+										    : NULL };
 	const struct rollout r = { .request = &request,
 				   .head = head,
 				   .moves = moves,

@@ -15,8 +15,12 @@
 #define TAKEOVER(running) { .manifest = SHOP, .plan = COPYING, .takeover = PROJECT("m1", running) }
 #define DONE " {\"state\":\"done\"}\n"
 #define BUSY " {\"state\":\"running\"}\n"
-#define LISTED "{\"sources\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":1,\"state\":\"live\",\"bytes\":1000000000}]}"
-#define RECEIVE "< m1 volume.receive {\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\"}}\n"
+#define LISTED                                                                                  \
+	"{\"sources\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":1,\"state\":" \
+	"\"live\",\"bytes\":1000000000}]}"
+#define RECEIVE                \
+	"< m1 volume.receive " \
+	"{\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\"}}\n"
 #define DIGEST "< m1 volume.confirm {\"state\":\"done\",\"digest\":\"a\"}\n"
 #define COPIED RECEIVE "< m1 volume.send" DONE DIGEST DIGEST
 #define STARTED "enter takeover\n< m1 takeover" DONE COPIED "= start\n"

@@ -210,7 +210,8 @@ static bool run_with_fault(enum phase phase, bool fails, struct strbuf *wrong)
 	memcpy(table, phases, sizeof(table));
 	table[phase].start = start_with_fault;
 	injection.has_happened = false;
-	w = begin(phase, (struct options){ .fails = fails, .table = table, .adopts = injection.adopts });
+	w = begin(phase,
+		  (struct options){ .fails = fails, .table = table, .adopts = injection.adopts });
 	await_holders(w);
 	while (w->agents[0].away && !w->violation[0])
 		world_run(w, w->now + S);
@@ -236,7 +237,8 @@ static void test_fault(enum fault fault, bool adopts)
 	for (enum phase phase = PHASE_LEASE; phase <= last; phase++)
 		if (!run_with_fault(phase, phase >= PHASE_ABORT && phase <= PHASE_DISCARD, &wrong))
 			strbuf_printf(&wrong, "%s is not reached; ", phases[phase].name);
-	if (!ok(!wrong.size, "the invariants hold after %s in each phase%s", fault_names[fault], adopts ? " of an older machine" : ""))
+	if (!ok(!wrong.size, "the invariants hold after %s in each phase%s", fault_names[fault],
+		adopts ? " of an older machine" : ""))
 		tap_show("violations", wrong.text);
 }
 

@@ -204,12 +204,15 @@ static void filters(void)
 	_cleanup_free_ char *text = strv_join(secrets, " ");
 
 	ok(!audit_filters(STREAMS_INTENT, NULL), "without namespaces, all entries are read");
-	ok(strv_contains(intent, "ployz.v1.intent.member.*"), "the cluster's entries are always read");
+	ok(strv_contains(intent, "ployz.v1.intent.member.*"),
+	   "the cluster's entries are always read");
 	ok(strv_contains(intent, "ployz.v1.intent.namespace.shop"), "and the named heads");
 	ok(!strv_contains(intent, "ployz.v1.intent.namespace.*") &&
 		   !strv_contains(intent, "ployz.v1.intent.route.*"),
 	   "but nothing that removed namespaces leave");
-	is(text, "ployz.v1.secret.sealed.shop.* ployz.v1.secret.sealed._tls.* ployz.v1.secret.sealed._cert.*",
+	is(text,
+	   "ployz.v1.secret.sealed.shop.* ployz.v1.secret.sealed._tls.* "
+	   "ployz.v1.secret.sealed._cert.*",
 	   "the filters of the secrets do not overlap");
 }
 

@@ -1,6 +1,8 @@
 /* Tests to which namespaces an image belongs, and which builds a takeover adds. */
 #pragma GCC diagnostic ignored "-Wunused-function"
 
+#include <assert.h>
+
 #include "lib/model/namespace/takeover.h"
 #include "tests/lib/plan-rows.h"
 
@@ -48,6 +50,7 @@ static void try_owners(const struct owner_row *row)
 	struct plan_input input;
 
 	make_world(&world, "m1");
+	assert(world.probes[0]);
 	commit(&world, WEB(""), "web.0@m1=ready");
 	commit_other(&world, OTHER(""), "blog.0@m1=ready");
 	prepare_head(world.head, row->own_key, row->runner);
@@ -69,6 +72,7 @@ static void try_builds(const struct takeover *takeover, const char *expected, co
 	struct plan_input input;
 
 	make_world(&world, "m1 image=web:1@elsewhere; m2 image=web:1@built image=db:1@pulled");
+	assert(world.probes[0] && world.probes[1]);
 	world.probes[0]->images[0].local_build = world.probes[1]->images[0].local_build = true;
 	world.probes[1]->images[0].content = xstrdup("c");
 	input = input_of(&world, manifest);

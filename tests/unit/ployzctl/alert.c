@@ -45,7 +45,7 @@ static void check(struct alert_order *order, int second, const char *letters)
 			problem_add(&list, *c == 'p' ? PROBLEM_PAUSE_LONG : PROBLEM_DISK_FULL,
 				    OBJECT_OF(((char[]){ *c, 0 })), NEXT_NONE, "%c at %d", *c,
 				    second);
-		else if (*c >= '0' && *c <= '9')
+		else if (list.problems && *c >= '0' && *c <= '9')
 			list.problems[list.n_problems - 1].severity = *c - '0';
 	decide(order, &list, second, strchr(letters, '?'));
 }

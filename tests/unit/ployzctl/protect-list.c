@@ -170,12 +170,15 @@ static const struct row rows[] = {
 	{ "an engine with live-restore is not listed", { "Docker", ALL }, "" },
 	{ "one without it is",
 	  { "Docker stopping=m0", ALL },
-	  "no: its restart stops the containers of machine m0; there, unless Docker is in a swarm, put `{\"live-restore\": "
+	  "no: its restart stops the containers of machine m0; there, unless Docker is in a swarm, "
+	  "put `{\"live-restore\": "
 	  "true}` into /etc/docker/daemon.json beside its other settings, and run `systemctl "
 	  "reload docker`" },
 	{ "a swarm node gets no such advice",
 	  { "Docker stopping=m0 swarm", ALL },
-	  "no: its restart stops the containers of machine m0, and swarm mode permits no other setting; before an upgrade of Docker, move the replicas away with `ployzctl machine drain MACHINE`" },
+	  "no: its restart stops the containers of machine m0, and swarm mode permits no other "
+	  "setting; before an upgrade of Docker, move the replicas away with `ployzctl machine "
+	  "drain MACHINE`" },
 
 	{ "a recent backup protects",
 	  { "backups", ALL },

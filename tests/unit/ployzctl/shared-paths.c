@@ -13,7 +13,8 @@ static const struct row {
 	{ "a shared directory is named", "/srv/db", KNOWN, "/srv/db",
 	  "container db-1 and its successor share /srv/db," },
 	{ "with the commands", "/srv/db", KNOWN, "/srv/db",
-	  "can start it:\n  docker rm db-1\n  mv /srv/s/compose.yaml /srv/s/taken-over.compose.yaml" },
+	  "can start it:\n  docker rm db-1\n  mv /srv/s/compose.yaml "
+	  "/srv/s/taken-over.compose.yaml" },
 	{ "also a directory above", "/srv", KNOWN, "/srv/db", "share /srv," },
 	{ "or below", "/srv/db/a", KNOWN, "/srv/db", "share /srv/db/a," },
 	{ "another directory is not", "/srv/db2", KNOWN, "/srv/db", NULL },
@@ -36,9 +37,9 @@ static void try_row(const struct row *row)
 		"{'machine':'m1','containers':[{'id':'c','name':'db-1','service':'db','image':'i',"
 		"'digest':'d','mounts':{'/d':'%s'}%s}]}",
 		row->source, row->more);
-	_cleanup_free_ char *services = xasprintf(
-		"{'namespace':'shop','services':{'db':{'image':'i','mounts':[{'bind':'%s','target':'/d'}]}}}",
-		row->bind);
+	_cleanup_free_ char *services = xasprintf("{'namespace':'shop','services':{'db':{'image':'"
+						  "i','mounts':[{'bind':'%s','target':'/d'}]}}}",
+						  row->bind);
 	_cleanup_(takeover_freep) struct takeover *found = decode(&takeover_schema, project);
 	_cleanup_(manifest_freep) struct manifest *manifest = decode(&manifest_schema, services);
 	_cleanup_(strv_freep) char **lines = shared_paths_lines(found, manifest);
