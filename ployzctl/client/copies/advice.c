@@ -212,7 +212,7 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	_cleanup_free_ char *adopt = usable ? adoption_step(inventory, item, record) : NULL;
 	_cleanup_free_ char *command = inventory_rm_command(item);
 
-	if (item->state == ITEM_REPLACED && item->head && !item->head->revision)
+	if (item->state == ITEM_REPLACED && !row && item->head && !item->head->revision)
 		return xasprintf(
 			"a first deploy or takeover has failed on it, and its source may have "
 			"newer data; take any missing writes from engine volume %s, and then "
