@@ -212,6 +212,9 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 	for (size_t i = 0; i < release->digests.count; i++)
 		pairs_add(&r->pinned, release->digests.items[i].key,
 			  release->digests.items[i].value);
+	pairs_free(&r->request->references);
+	r->request->references = release->references;
+	release->references = (struct pairs){ NULL, 0 };
 	return PHASE_DONE;
 }
 

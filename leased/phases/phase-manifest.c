@@ -20,6 +20,29 @@ static void digests_of(const struct rollout *r, struct pairs *ret)
 	}
 }
 
+static const char *reference_of(const struct rollout *r, const struct pair *digest)
+{
+	const struct head_service *before = r->base ? head_service(r->base, digest->key) : NULL;
+
+	if (before && before->reference && streq(before->digest, digest->value))
+		return before->reference;
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (r->candidates[i]->reference && streq(r->candidates[i]->digest, digest->value))
+			return r->candidates[i]->reference;
+	return NULL;
+}
+
+/* A rollback pulls an image by its reference after the machines have deleted it. */
+static void references_of(const struct rollout *r, const struct pairs *digests, struct pairs *ret)
+{
+	for (size_t i = 0; i < digests->count; i++) {
+		const char *reference = reference_of(r, &digests->items[i]);
+
+		if (reference)
+			pairs_add(ret, digests->items[i].key, reference);
+	}
+}
+
 /* The age of the answer does not matter, because the append is a compare-and-set. */
 void phase_manifest_ahead(struct rollout *r)
 {
@@ -59,7 +82,7 @@ static void append(struct rollout *r, const json_t *release, uint64_t expected)
 static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 {
 	_cleanup_free_ char *nonce = r->ops->nonce(r), *now = r->ops->now_text(r);
-	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 }, references = { NULL, 0 };
 	_cleanup_free_ char *hash = NULL;
 	_cleanup_json_ json_t *json = NULL;
 	struct release release = {
@@ -80,6 +103,8 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 	release.n_earlier = next->n_earlier;
 	digests_of(r, &digests);
 	release.digests = digests;
+	references_of(r, &digests, &references);
+	release.references = references;
 	release.hash = hash = release_hash(r->manifest, &digests);
 	json = codec_encode(&release_schema, &release);
 	append(r, json, expected);

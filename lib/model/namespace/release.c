@@ -18,6 +18,8 @@ static const struct codec_field release_fields[] = {
 		  .custom = &derived_values_custom,
 		  .note = "further keys of the manifest, which the user has not written"),
 	FIELD(struct release, digests, CODEC_PAIRS, .note = "image id of each service"),
+	FIELD(struct release, references, CODEC_PAIRS,
+	      .note = "NAME@DIGEST of those that a registry has"),
 	FIELD_LIST(struct release, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
 		   .note = "10 revisions before it, for a rollback"),
 	FIELD(struct release, at, CODEC_STRING),

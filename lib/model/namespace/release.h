@@ -13,7 +13,8 @@ struct release {
 	char *deploy;
 	char *hash; /* release_hash */
 	struct manifest *manifest;
-	struct pairs digests; /* service → image id */
+	struct pairs digests;	 /* service → image id */
+	struct pairs references; /* service → NAME@DIGEST, if a registry has its image */
 	/* The last revisions before it. The log may drop their entries, and a head names only
 	 * HEAD_EARLIER_MAX, so older ones are found from release to release. */
 	struct head_revision *earlier; /* oldest first */

@@ -143,7 +143,8 @@ static enum revision_images images_of(const struct release *release, const struc
 
 		if (!service || is_on_a_machine(answers, digest->value))
 			continue;
-		if (str_starts(service->image, "localhost/") || service->pull == PULL_NEVER)
+		if (str_starts(service->image, "localhost/") || service->pull == PULL_NEVER ||
+		    !(strchr(service->image, '@') || pairs_get(&release->references, digest->key)))
 			return IMAGES_GONE;
 		images = IMAGES_PULLED;
 	}

@@ -46,6 +46,7 @@ int rollback_prepare(struct deploy_task *task, const char *ns, const struct revi
 	task->subject = SUBJECT_ROLLBACK;
 	task->manifest = revision->content->manifest;
 	task->digests = &revision->content->digests;
+	task->references = &revision->content->references;
 	task->to = revision->number;
 	task->values = &values->values;
 	return rollback_values_apply(values, task->ctl, revisions);
@@ -72,6 +73,7 @@ int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 		record_store(&values.values);
 	task->manifest = NULL;
 	task->digests = NULL;
+	task->references = NULL;
 	task->values = NULL;
 	task->supplied = NULL;
 	return code;

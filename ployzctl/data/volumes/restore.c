@@ -377,6 +377,7 @@ int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 	task->verb = VERB_ROLLBACK;
 	task->manifest = release->manifest;
 	task->digests = &release->digests;
+	task->references = &release->references;
 	task->to = revision->number;
 	return finish(&restore, "Roll back the services and their data?");
 }

@@ -72,7 +72,8 @@ static void try_builds(const struct takeover *takeover, const char *expected, co
 	struct plan_input input;
 
 	make_world(&world, "m1 image=web:1@elsewhere; m2 image=web:1@built image=db:1@pulled");
-	assert(world.probes[0] && world.probes[1]);
+	assert(world.probes[0] && world.probes[0]->images && world.probes[1] &&
+	       world.probes[1]->images);
 	world.probes[0]->images[0].local_build = world.probes[1]->images[0].local_build = true;
 	world.probes[1]->images[0].content = xstrdup("c");
 	input = input_of(&world, manifest);
