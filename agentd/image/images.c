@@ -365,7 +365,8 @@ static bool is_built_for_deploy(const struct image_job *job, const struct image_
 {
 	const int64_t now_ms = (int64_t)(time_now_usec() / 1000);
 
-	return str_starts(job->name, IMAGE_BUILT) || (seen && now_ms - seen->built_ms < FRESH_MS);
+	return str_starts(job->name, IMAGE_BUILT) ||
+	       (job->deploy && seen && now_ms - seen->built_ms < FRESH_MS);
 }
 
 static void note_arrival(struct image_job *job, const struct image_seen *seen)
