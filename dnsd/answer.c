@@ -300,6 +300,11 @@ static void fill(struct answer *a)
 		else if (a->type == KNOT_RRTYPE_TXT)
 			put_text(a);
 		break;
+	case LOOKUP_HOST:
+		if (a->type == KNOT_RRTYPE_A)
+			put_address(a, knot_pkt_qname(a->query), KNOT_COMPR_HINT_QNAME,
+				    a->lookup.host->address, false);
+		break;
 	case LOOKUP_PORT:
 		if (a->type == KNOT_RRTYPE_SRV)
 			put_near_first(a, put_service);

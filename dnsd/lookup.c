@@ -252,15 +252,16 @@ bool lookup_next(struct lookup *lookup, const struct caller *caller)
 	return false;
 }
 
-/* Returns the services that have this alias, or NULL. The search domain is optional. */
-static char **find_alias(const struct zone_namespace *ns, bool candidate, const struct name *name)
+/* Writes the name without the namespace's search domain, which is optional. Returns false if the
+ * name cannot be an alias. */
+static bool bare_name(const struct zone_namespace *ns, const struct name *name,
+		      knot_dname_txt_storage_t text)
 {
-	const struct map *aliases = candidate ? &ns->open_aliases : &ns->aliases;
-	knot_dname_txt_storage_t text, search;
+	knot_dname_txt_storage_t search;
 	size_t length, suffix;
 
-	if (!aliases->count || !knot_dname_to_str(text, name->wire, sizeof(text)))
-		return NULL;
+	if (!knot_dname_to_str(text, name->wire, sizeof(search)))
+		return false;
 	length = strlen(text);
 	suffix = (size_t)snprintf(search, sizeof(search), ".%s.ployz.internal.", ns->ns);
 	if (length > suffix && streq(text + length - suffix, search))
@@ -268,30 +269,65 @@ static char **find_alias(const struct zone_namespace *ns, bool candidate, const 
 	else if (name->single || name->kind == NAME_FOREIGN || name->kind == NAME_LOCALHOST)
 		length--;
 	text[length] = '\0';
-	return streq(text, "localhost") ? NULL : map_get(aliases, text);
+	return !streq(text, "localhost");
 }
 
-/* An alias can be a public name, whose other records, such as MX, must still be forwarded. */
-static bool lookup_alias(const struct zone *zone, const struct caller *caller,
-			 const struct name *name, uint16_t type, struct lookup *ret)
+/* Returns the verdict for an alias, a service, a host name or a replica, or LOOKUP_FORWARD. */
+static int lookup_other_name(const struct caller *caller, const char *text, struct lookup *ret)
 {
-	const struct zone_namespace *ns = caller->ns ? zone_find(zone, caller->ns) : NULL;
+	const struct zone_namespace *ns = ret->ns;
+	struct name replica = { .kind = NAME_SLOT };
+	const char *service;
 
-	if (!ns || ((name->single || name->kind == NAME_FOREIGN) && type != KNOT_RRTYPE_A &&
-		    type != KNOT_RRTYPE_AAAA))
-		return false;
-	if (name->kind != NAME_SERVICE && zone_service(ns, name->service))
-		return false;
-	ret->aliased = find_alias(ns, caller->candidate, name);
-	ret->ns = ret->aliased ? ns : NULL;
-	return ret->aliased;
+	ret->aliased = map_get(caller->candidate ? &ns->open_aliases : &ns->aliases, text);
+	if (ret->aliased)
+		return lookup_next(ret, caller) ? LOOKUP_SERVICE : LOOKUP_EMPTY;
+	if (zone_service(ns, text) || (caller->candidate && zone_candidate(ns, text)))
+		return choose_service(caller->candidate ? zone_candidate(ns, text) : NULL,
+				      zone_service(ns, text), ret);
+	ret->host = compose_names_host(ns, caller->candidate, text);
+	if (ret->host)
+		return LOOKUP_HOST;
+	service = compose_names_replica(ns, caller->candidate, text, &replica.slot);
+	if (!service)
+		return LOOKUP_FORWARD;
+	snprintf(replica.service, sizeof(replica.service), "%s", service);
+	return lookup_below(&replica, caller->candidate, ret) == LOOKUP_SLOT ? LOOKUP_SLOT
+									     : LOOKUP_FORWARD;
+}
+
+/* Resolves the names that exist only for the namespace's own containers. Returns LOOKUP_FORWARD for
+ * any other. An alias can be a public name, whose other records, such as MX, must still be
+ * forwarded. */
+static int lookup_private(const struct zone *zone, const struct caller *caller,
+			  const struct name *name, uint16_t type, struct lookup *ret)
+{
+	struct lookup found = { .own = ret->own,
+				.ns = caller->ns ? zone_find(zone, caller->ns) : NULL };
+	knot_dname_txt_storage_t text;
+	int verdict;
+
+	if (!found.ns || ((name->single || name->kind == NAME_FOREIGN) && type != KNOT_RRTYPE_A &&
+			  type != KNOT_RRTYPE_AAAA))
+		return LOOKUP_FORWARD;
+	if ((name->kind != NAME_SERVICE && zone_service(found.ns, name->service)) ||
+	    !bare_name(found.ns, name, text))
+		return LOOKUP_FORWARD;
+	verdict = lookup_other_name(caller, text, &found);
+	if (verdict == LOOKUP_FORWARD && compose_names_cut_network(found.ns, text))
+		verdict = lookup_other_name(caller, text, &found);
+	if (verdict != LOOKUP_FORWARD)
+		*ret = found;
+	return verdict;
 }
 
 static int lookup_verdict(const struct zone *zone, const struct caller *caller,
 			  const struct name *name, uint16_t type, struct lookup *ret)
 {
-	if (lookup_alias(zone, caller, name, type, ret))
-		return lookup_next(ret, caller) ? LOOKUP_SERVICE : LOOKUP_EMPTY;
+	const int verdict = lookup_private(zone, caller, name, type, ret);
+
+	if (verdict != LOOKUP_FORWARD)
+		return verdict;
 	if (name->single)
 		return lookup_single(zone, caller, name, type, ret);
 	switch ((enum name_kind)name->kind) {
@@ -339,6 +375,7 @@ bool lookup_exists(const struct lookup *lookup)
 	case LOOKUP_APEX:
 	case LOOKUP_SERVICE:
 	case LOOKUP_SLOT:
+	case LOOKUP_HOST:
 	case LOOKUP_PORT:
 	case LOOKUP_REVERSE:
 	case LOOKUP_REVERSE_ZONE:
@@ -442,6 +479,9 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 				 (long long)lookup->slot->slot, lookup->service->name,
 				 lookup->ns->ns, lookup->slot->instance, lookup->slot->machine,
 				 state_name(lookup->slot));
+	case LOOKUP_HOST:
+		return xasprintf("a container of %s in %s has this host name",
+				 lookup->host->service, lookup->ns->ns);
 	case LOOKUP_REVERSE:
 		return xasprintf("slot %lld of %s in %s has this address",
 				 (long long)lookup->host->slot, lookup->host->service,

@@ -148,9 +148,9 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		dnsd->counts.answered++;
 		return true;
 	case ANSWER_FORWARD:
-		/* The name may be an alias in the namespace that the client turns out to have. */
+		/* The name may belong to the namespace that the client turns out to have. */
 		if (may_defer && is_newcomer(dnsd, zone, client, &caller, &address) &&
-		    zone_has_open_aliases(zone) &&
+		    zone_has_open_deploy(zone) &&
 		    defer_query(dnsd, client, address, wire, size, answer_deferred))
 			return false;
 		dnsd->counts.forwarded++;

@@ -58,6 +58,8 @@ static void drop_namespace(void *value)
 	map_clear(&ns->candidates, drop_service);
 	map_clear(&ns->aliases, drop_names);
 	map_clear(&ns->open_aliases, drop_names);
+	strv_free(ns->projects);
+	strv_free(ns->networks);
 	free(ns->deploy);
 	free(ns->open);
 	free(ns->ns);
@@ -337,6 +339,8 @@ static void build_host(struct zone *zone, struct zone_namespace *ns, const struc
 	host->slot = fact->slot;
 	host->state = fact->finished ? INSTANCE_STOPPED : fact->state;
 	host->role = role;
+	if (fact->hostname || fact->container)
+		snprintf(host->name, sizeof(host->name), "%s", fact->hostname ?: fact->container);
 	LIST_INSERT_HEAD(&zone->hosts[bucket_of(address)], host, in_bucket);
 	LIST_INSERT_HEAD(&ns->hosts, host, in_namespace);
 }
@@ -473,6 +477,7 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		build_aliases(&ns->open_aliases, ns->head->open->services,
 			      ns->head->open->n_services);
 	}
+	compose_names_build(ns);
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
 	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));) {
@@ -527,10 +532,10 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 	return NULL;
 }
 
-bool zone_has_open_aliases(const struct zone *zone)
+bool zone_has_open_deploy(const struct zone *zone)
 {
 	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));)
-		if (((const struct zone_namespace *)item->value)->open_aliases.count)
+		if (((const struct zone_namespace *)item->value)->open)
 			return true;
 	return false;
 }

@@ -7,6 +7,7 @@
 
 #include "dnsd/message.h"
 #include "lib/base/address.h"
+#include "lib/model/rules/hostname.h"
 #include "lib/store/view.h"
 
 /* --- stored-view.c */
@@ -82,6 +83,7 @@ struct zone_namespace {
 	struct map candidates; /* name → struct zone_service of the open deploy */
 	/* Alias in lower case → list of service names; committed, and for the candidates. */
 	struct map aliases, open_aliases;
+	char **projects, **networks; /* see compose-names.c */
 	struct zone_hosts hosts;
 };
 enum zone_role {
@@ -96,7 +98,8 @@ struct zone_host {
 	char *service;
 	int64_t slot; /* -1: a pre_deploy container */
 	int state;
-	int role; /* enum zone_role */
+	int role;			/* enum zone_role */
+	char name[HOSTNAME_LENGTH + 1]; /* its default host name, or empty */
 	LIST_ENTRY(zone_host) in_bucket;
 	LIST_ENTRY(zone_host) in_namespace;
 };
@@ -144,8 +147,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 /* Returns the instance with this address, or NULL. If several match, ready instances take
  * precedence, followed by committed instances and candidates. */
 const struct zone_host *zone_host(const struct zone *zone, uint32_t address);
-/* Whether the candidates of any namespace can resolve aliases. */
-bool zone_has_open_aliases(const struct zone *zone);
+/* Whether any namespace has an open deploy. */
+bool zone_has_open_deploy(const struct zone *zone);
 /* Whether the instance is stopped or failed; it then has no PTR record. */
 bool zone_host_has_ended(const struct zone_host *host);
 /* Whether the address (host order) is in the subnet of any member, or of the given machine. */
@@ -162,6 +165,19 @@ void zone_rank(const struct zone *zone, const struct zone_namespace *ns);
 /* Excludes instances on unreachable machines from answers. `observation` is borrowed and may be
  * NULL. Call this function again whenever the observation changes. */
 void zone_observe(struct zone *zone, const struct observation *observation);
+
+/* --- compose-names.c; a `text` is a name in lower case, without the search domain */
+
+/* Sets `projects` and `networks` from the head. */
+void compose_names_build(struct zone_namespace *ns);
+/* Removes `.NETWORK` from the end of the text, and returns whether it was there. */
+bool compose_names_cut_network(const struct zone_namespace *ns, char *text);
+/* Returns the service (borrowed) of PROJECT-SERVICE-NUMBER and sets the slot, or returns NULL. */
+const char *compose_names_replica(const struct zone_namespace *ns, bool candidate, const char *text,
+				  int64_t *ret_slot);
+/* Returns the container with this default host name, or NULL. */
+const struct zone_host *compose_names_host(const struct zone_namespace *ns, bool candidate,
+					   const char *text);
 
 /* --- name.c */
 
@@ -207,6 +223,7 @@ enum lookup_verdict {
 	LOOKUP_APEX,
 	LOOKUP_SERVICE,
 	LOOKUP_SLOT,
+	LOOKUP_HOST,
 	LOOKUP_PORT,
 	LOOKUP_REVERSE,
 	LOOKUP_REVERSE_ZONE,

@@ -127,6 +127,7 @@ static void take_listed(struct probe *probe, struct agent_listed *listed)
 	probe->host_ports = steal(listed->host_ports);
 	probe->images = steal(listed->images);
 	probe->unenforced = steal(listed->unenforced);
+	probe->devices = steal(listed->devices);
 	probe->obstacles = steal(listed->obstacles);
 	probe->n_obstacles = listed->n_obstacles;
 	listed->n_obstacles = 0;

@@ -4,11 +4,11 @@
 
 #include <inttypes.h>
 
+#include "agentd/engine/resolver.h"
 #include "lib/model/manifest/targets.h"
 #include "lib/model/rules/mounts.h"
 
 #define SECOND_TARGETS "/.ployz-volumes"
-#define RESOLVER_FILE "/etc/resolv.conf"
 
 /* In format 1, volume b-c of namespace a and volume c of namespace a-b had the same name. That name
  * belongs to the volumes that were recorded with it, and otherwise to the longest namespace. */
@@ -179,30 +179,23 @@ static void add_second_target(const struct service *service, const struct target
 					name, "Target", target, "VolumeOptions", "NoCopy", 1));
 }
 
-/* Replaces Docker's embedded resolver, which resolves the `hostname` of every container on the
- * network before it asks dnsd. Any namespace could otherwise hijack names such as `db` or
- * `api.example.com`. */
-static void add_resolver(const struct service *service, const char *source, json_t *mounts)
+/* The file is writable, like the engine's own. */
+static void add_own_file(const struct service *service, const char *source, const char *target,
+			 json_t *mounts)
 {
-	bool own = settings_get(&service->files, RESOLVER_FILE);
-
-	for (size_t i = 0; i < service->n_mounts; i++)
-		own |= streq(service->mounts[i].target, RESOLVER_FILE);
-	if (source && !own)
-		add_file(mounts, source, RESOLVER_FILE);
+	if (!service_mounts_path(service, target))
+		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type", "bind",
+							"Source", source, "Target", target,
+							"ReadOnly", service->read_only));
 }
 
-/* The file is writable, like the engine's own. */
 static void add_name_file(const struct service *service, const struct container_context *context,
 			  const char *name, json_t *mounts)
 {
 	_cleanup_free_ char *source = xasprintf("%s/%s", context->files, name);
 	_cleanup_free_ char *target = xasprintf("/etc/%s", name);
 
-	if (!service_mounts_path(service, target))
-		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type", "bind",
-							"Source", source, "Target", target,
-							"ReadOnly", service->read_only));
+	add_own_file(service, source, target, mounts);
 }
 
 /* Podman ignores NoCopy, and has that option only in a syntax that cannot express every target.
@@ -266,7 +259,11 @@ int container_set_mounts(const struct service *service, const char *ns,
 			add_second_target(service, &targets, i, name, mounts);
 	}
 	add_files(&targets, context, mounts);
-	add_resolver(service, context->resolver, mounts);
+	/* Replaces Docker's embedded resolver, which resolves the `hostname` of every container on
+	 * the network before it asks dnsd. Any namespace could otherwise hijack names such as `db`
+	 * or `api.example.com`. */
+	if (context->resolver)
+		add_own_file(service, context->resolver, RESOLVER_FILE, mounts);
 	if (container_hides_hostname(service, context)) {
 		add_name_file(service, context, "hostname", mounts);
 		add_name_file(service, context, "hosts", mounts);

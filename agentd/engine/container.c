@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "agentd/engine/resolver.h"
 #include "lib/model/manifest/privileges.h"
 
 /* Makes the OOM killer kill containers before the machine's own processes. */
@@ -243,7 +244,8 @@ static json_t *endpoint(const struct container_context *context, json_t *body)
 static void set_network(const struct service *service, const char *ns,
 			const struct container_context *context, json_t *body, json_t *host)
 {
-	_cleanup_free_ char *search = xasprintf("%s.ployz.internal", ns);
+	_cleanup_(resolver_clear) struct resolver resolver =
+		resolver_of(context->machine_resolver ?: "", ns);
 
 	if (service->network == NETWORK_NONE) {
 		json_object_set_new(host, "NetworkMode", json_string("none"));
@@ -252,7 +254,10 @@ static void set_network(const struct service *service, const char *ns,
 	/* A system service on the host's network must not depend on dnsd. */
 	if (!service->host_network || !privileges_unlimited(ns)) {
 		json_object_set_new(host, "Dns", json_pack("[s]", context->bridge_address));
-		json_object_set_new(host, "DnsSearch", json_pack("[s]", search));
+		json_object_set_new(host, "DnsSearch", container_strings(resolver.search));
+		if (resolver.options)
+			json_object_set_new(host, "DnsOptions",
+					    container_strings(resolver.options));
 	}
 	if (service->host_network) {
 		json_object_set_new(host, "NetworkMode", json_string("host"));

@@ -92,6 +92,7 @@ struct engine {
 	int64_t cpus;
 	bool limits_memory, limits_pids; /* the kernel supports these limits */
 	char **unenforced;		 /* keys of `resources` that the kernel cannot enforce */
+	char **cdi_directories;		 /* NULL: it cannot use CDI devices */
 	struct engine_request *info;
 	/* It stays open after a timeout, to show whether the engine's process ends. */
 	struct engine_request *events;
@@ -210,12 +211,13 @@ struct container_context {
 	const char *network;
 	const char *bridge_address; /* address of the resolver */
 	const char *publish_address;
-	const char *address;	    /* the container's address; NULL: it uses the host network */
-	const char *files;	    /* directory of this instance's files */
-	const char *secrets;	    /* directory of this instance's secret files */
-	const char *resolver;	    /* path of resolv.conf; NULL: the engine's default */
-	const struct pairs *opened; /* decrypted secret variables, or NULL */
-	char *const *migrated;	    /* see container_volume() */
+	const char *address;	      /* the container's address; NULL: it uses the host network */
+	const char *files;	      /* directory of this instance's files */
+	const char *secrets;	      /* directory of this instance's secret files */
+	const char *resolver;	      /* path of resolv.conf; NULL: the engine's default */
+	const char *machine_resolver; /* text of the machine's resolv.conf; may be NULL */
+	const struct pairs *opened;   /* decrypted secret variables, or NULL */
+	char *const *migrated;	      /* see container_volume() */
 	bool podman;
 	bool limits_memory, limits_pids; /* the engine supports these limits */
 	char *const *unenforced;	 /* as in struct engine */

@@ -16,6 +16,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      : (struct sealed_list){ run->command.ns, run->secrets, run->n_secrets };
 	_cleanup_free_ char *files = files_directory(agentd, what->name);
 	_cleanup_free_ char *secrets = secrets_directory(agentd, what->name), *resolver = NULL;
+	_cleanup_free_ char *machine_resolver = files_read_resolver();
 	_cleanup_(secrets_forget) struct pairs opened = { NULL, 0 };
 	struct container_context context;
 	json_t *body = NULL;
@@ -34,9 +35,10 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	context.address = what->address;
 	context.secrets = secrets;
 	context.opened = &opened;
+	context.machine_resolver = machine_resolver;
 	r = files_write(agentd, what->name, service, failure);
 	if (r >= 0 && service_has_address(service))
-		r = files_write_resolver(agentd, what->name, sealed.ns, &resolver, failure);
+		r = files_write_resolver(&context, sealed.ns, &resolver, failure);
 	context.resolver = resolver;
 	context.hostname = start && hostname_is_valid(start->hostname) ? start->hostname : NULL;
 	if (r >= 0)

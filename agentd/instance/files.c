@@ -6,7 +6,10 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "agentd/engine/resolver.h"
 #include "lib/model/manifest/targets.h"
+
+#define RESOLVER_MAX_BYTES (64 * 1024)
 
 char *files_directory(const struct agentd *agentd, const char *instance)
 {
@@ -20,22 +23,35 @@ static int write_failure(const char *directory, int error, struct failure *failu
 			   strerror(-error), error == -ENOSPC ? "; " NEXT_FREE_SPACE : "");
 }
 
-int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,
-			 char **ret_path, struct failure *failure)
+char *files_read_resolver(void)
 {
-	_cleanup_free_ char *directory = files_directory(agentd, instance);
+	char *text = NULL;
+	const int r = file_read(RESOLVER_FILE, RESOLVER_MAX_BYTES, &text, NULL);
+
+	if (r < 0 && r != -ENOENT)
+		log_errno(LOG_WARNING, r,
+			  "cannot read " RESOLVER_FILE
+			  "; creating a container without its search domains");
+	return text ?: xstrdup("");
+}
+
+int files_write_resolver(const struct container_context *context, const char *ns, char **ret_path,
+			 struct failure *failure)
+{
+	const char *directory = context->files;
 	_cleanup_free_ char *path = xasprintf("%s/resolv.conf", directory);
+	_cleanup_(resolver_clear) struct resolver resolver =
+		resolver_of(context->machine_resolver, ns);
 	_cleanup_free_ char *text =
-		xasprintf("search %s.ployz.internal\nnameserver %s\noptions ndots:0\n", ns,
-			  agentd->network.address ? agentd->network.address : "127.0.0.1");
+		resolver_text(&resolver, context->bridge_address ?: "127.0.0.1");
 	int r;
 
 	/* Podman's network has no resolver of its own. */
-	if (agentd->engine->podman)
+	if (context->podman)
 		return 0;
 	r = directory_make(directory, 0755);
 	if (r >= 0)
-		r = file_write_atomic(path, text, strlen(text), 0444);
+		r = file_write_atomic(path, text, strlen(text), 0644);
 	if (r < 0)
 		return write_failure(directory, r, failure);
 	*ret_path = steal(path);

@@ -404,10 +404,12 @@ char *files_directory(const struct agentd *agentd, const char *instance);
 /* Writes the non-secret files; secrets.c writes the secret files. */
 int files_write(const struct agentd *agentd, const char *instance, const struct service *service,
 		struct failure *failure);
+/* Returns the text of the machine's resolv.conf, which may be empty. The caller frees it. */
+char *files_read_resolver(void);
 /* Writes a container's resolv.conf and sets *ret_path, unless the engine's own file is suitable.
  * Returns 0, or a negative errno with `failure`. */
-int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,
-			 char **ret_path, struct failure *failure);
+int files_write_resolver(const struct container_context *context, const char *ns, char **ret_path,
+			 struct failure *failure);
 /* Writes a container's `hostname` and `hosts` if container_hides_hostname() holds. Returns 0, or a
  * negative errno with `failure`. */
 int files_write_hosts(const struct service *service, const struct container_context *context,

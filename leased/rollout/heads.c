@@ -194,6 +194,8 @@ static void add_open_service(const struct rollout *rollout, struct open_deploy *
 
 	service->name = xstrdup(wanted->name);
 	service->aliases = strv_copy(wanted->aliases);
+	service->compose_project = xstrdup(wanted->compose_project);
+	service->compose_networks = strv_copy(wanted->compose_networks);
 	service->stop_grace = wanted->stop_grace;
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
 		named |= service_follows(&rollout->manifest->services[i], wanted->name);

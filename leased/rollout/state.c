@@ -62,6 +62,8 @@ bool head_needs_names(const struct rollout *rollout)
 {
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
 		if (strv_count(rollout->manifest->services[i].aliases) ||
+		    rollout->manifest->services[i].compose_project ||
+		    strv_count(rollout->manifest->services[i].compose_networks) ||
 		    strv_count(rollout->manifest->services[i].replace_with) ||
 		    strv_count(rollout->manifest->services[i].follow_addresses))
 			return rollout->plan->changes;

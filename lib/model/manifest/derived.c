@@ -12,6 +12,8 @@ const struct derivable_key derivable_keys[] = {
 	{ "ready.restart_hung", FEATURE_CONTINUITY, "ready" },
 	{ "routes.http.sticky", FEATURE_EDGE, "routes" },
 	{ "routes.http.compress", FEATURE_EDGE, "routes" },
+	{ "compose_project", FEATURE_ALIKE, "aliases" },
+	{ "compose_networks", FEATURE_ALIKE, "aliases" },
 	{ "follow_addresses", FEATURE_CONTINUITY, "depends_on" },
 	{ "check_ports", FEATURE_CONTINUITY, "ports" },
 	{ NULL, FEATURE_NONE, NULL },

@@ -192,6 +192,8 @@ static void check_items(struct check *c, const struct service *s)
 	} lists[] = {
 		{ "aliases", s->aliases, ALIASES_MAX, word_valid,
 		  "a name of 1 to 253 letters, digits, _, - and dots" },
+		{ "compose_networks", s->compose_networks, MANIFEST_MAX_LIST, word_valid,
+		  "a name of 1 to 253 letters, digits, _, - and dots" },
 		{ "group_add", s->group_add, MANIFEST_MAX_LIST, word_valid,
 		  "the name or number of a group" },
 		{ "extra_hosts", s->extra_hosts, MANIFEST_MAX_LIST, host_valid,

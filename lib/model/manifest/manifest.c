@@ -401,6 +401,10 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, once, CODEC_BOOL, FOR_COMPOSE),
 	FIELD(struct service, may_finish, CODEC_BOOL, FOR_COMPOSE),
 	FIELD(struct service, aliases, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, compose_project, CODEC_NAME, .feature = FEATURE_ALIKE,
+	      .note = "PROJECT-SERVICE-1 and SERVICE.PROJECT_default resolve in the namespace"),
+	FIELD(struct service, compose_networks, CODEC_STRV, .feature = FEATURE_ALIKE,
+	      .note = "SERVICE.NETWORK resolves in the namespace"),
 	FIELD(struct service, replace_with, CODEC_STRV, FOR_COMPOSE),
 	FIELD(struct service, working_dir, CODEC_STRING, FOR_COMPOSE),
 	FIELD(struct service, init, CODEC_BOOL, FOR_COMPOSE),
@@ -699,10 +703,12 @@ static char *hash_json(const json_t *json)
 }
 
 static char *const not_the_container[] = {
-	"replicas",  "routes",		 "update",	     "pull",
-	"placement", "depends_on",	 "pre_deploy",	     "reachable_from",
-	"aliases",   "replace_with",	 "depends_on_start", "create_paths",
-	"traffic",   "follow_addresses", "check_ports",	     "movable",
+	"replicas",	"routes",	    "update",
+	"pull",		"placement",	    "depends_on",
+	"pre_deploy",	"reachable_from",   "aliases",
+	"replace_with", "depends_on_start", "create_paths",
+	"traffic",	"follow_addresses", "check_ports",
+	"movable",	"compose_project",  "compose_networks",
 	NULL,
 };
 

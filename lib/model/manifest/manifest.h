@@ -197,7 +197,9 @@ struct service {
 	bool once;	 /* the instance is ready when its process has exited with status 0 */
 	bool may_finish; /* an exit with status 0 is no failure */
 	char **aliases;
-	char **replace_with; /* services whose new instances also replace this one's */
+	char *compose_project;	 /* a project name, other than the namespace, in its names */
+	char **compose_networks; /* networks in its names that do not begin with the project's */
+	char **replace_with;	 /* services whose new instances also replace this one's */
 	char *working_dir;
 	bool init, read_only, tty;
 	char **extra_hosts; /* NAME:ADDRESS */

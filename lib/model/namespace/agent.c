@@ -327,6 +327,8 @@ static const struct codec_field agent_listed_fields[] = {
 	FIELD_LIST(struct agent_listed, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
 	FIELD(struct agent_listed, unenforced, CODEC_STRV,
 	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
+	FIELD(struct agent_listed, devices, CODEC_STRV,
+	      .note = "CDI devices that the engine can use"),
 	FIELD(struct agent_listed, others, CODEC_STRV,
 	      .note = "ids of the instances outside the focus that run or may be resumed"),
 	FIELD(struct agent_listed, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,

@@ -252,6 +252,7 @@ struct agent_listed {
 	struct obstacle *obstacles;
 	size_t n_obstacles;
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
+	char **devices;		 /* the CDI devices that the engine can give to a container */
 	char **others;		 /* ids of the instances outside `focus` that hold capacity */
 	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
 	/* Only for fence: the standbys, the snapshots of deploys, and the marked copies. */

@@ -50,6 +50,8 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "other namespaces whose containers may connect"),
 	FIELD_LIST(struct head_service, slots, n_slots, CODEC_LIST, &slot_schema),
 	FIELD(struct head_service, aliases, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct head_service, compose_project, CODEC_NAME),
+	FIELD(struct head_service, compose_networks, CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD(struct head_service, followed, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "in an open deploy: a replace_with names it"),
 	FIELD(struct head_service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
@@ -446,6 +448,8 @@ struct head_service *head_add_service(struct head *head, const struct manifest *
 
 	service->name = xstrdup(wanted->name);
 	service->aliases = strv_copy(wanted->aliases);
+	service->compose_project = xstrdup(wanted->compose_project);
+	service->compose_networks = strv_copy(wanted->compose_networks);
 	service->stop_grace = wanted->stop_grace;
 	service->schedule = codec_copy(&job_schedule_schema, wanted->schedule);
 	service->checks = wanted->schedule ? NULL : checks_of(wanted);

@@ -40,6 +40,7 @@ struct head_service {
 	struct slot *slots;
 	size_t n_slots;
 	char **aliases;
+	char *compose_project, **compose_networks;
 	bool followed;		       /* only in an open deploy: a `replace_with` names it */
 	struct job_schedule *schedule; /* NULL: not a job */
 	struct head_checks *checks;    /* NULL: a job, or an older version wrote the head */

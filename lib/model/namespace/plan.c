@@ -85,6 +85,7 @@ static const struct codec_field probe_fields[] = {
 	FIELD_LIST(struct probe, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
 	FIELD(struct probe, unenforced, CODEC_STRV,
 	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
+	FIELD(struct probe, devices, CODEC_STRV, .note = "CDI devices that the engine can use"),
 	FIELD(struct probe, others, CODEC_STRV,
 	      .note = "ids of the instances outside the focus that run or may be resumed"),
 	FIELD(struct probe, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,

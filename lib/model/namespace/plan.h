@@ -67,6 +67,7 @@ struct probe {
 	struct obstacle *obstacles;
 	size_t n_obstacles;
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
+	char **devices;		 /* the CDI devices that the engine can give to a container */
 	char **others;		 /* ids of the instances outside `focus` that hold capacity */
 	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
 	char **firewalls;	 /* the active ones of firewall_tool_names */

@@ -187,6 +187,8 @@ static bool adapt_to_members(struct project *project)
 		enum feature feature;
 		const char *action, *effect;
 	} rows[] = {
+		{ FEATURE_ALIKE, "apply all defaults of Compose",
+		  "some names of Compose do not resolve" },
 		{ FEATURE_CONTINUITY, "apply all of `depends_on`, `expose` and `healthcheck`",
 		  "a dependent that would pause keeps running when its dependency gets a new "
 		  "address, exposed ports are not tested, and a hung replica is not restarted" },

@@ -3,7 +3,7 @@
  *
  *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
  *   translate   runtime, ports, files, sources, binds, mounts, traefik, proxies, networks, order,
- *               globals, unset, sealing, translate
+ *               globals, names, unset, sealing, translate
  *
  * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -349,6 +349,11 @@ void proxies_translate(struct compose *c);
 void networks_translate(const struct compose_service *s);
 /* Checks the project's networks, and finds the uses of fixed addresses. */
 void networks_check(struct compose *c);
+
+/* --- names.c */
+
+/* Sets `compose_project` and `compose_networks`. The services must be complete. */
+void names_finish(struct compose *c);
 
 /* --- order.c */
 

@@ -333,6 +333,7 @@ void translate_project(struct compose *c)
 		overlay(c->manifest, own);
 	node_prune(c->manifest);
 	order_finish(c);
+	names_finish(c);
 	unset_check(c);
 	sealing_apply(c);
 	node_prune(c->manifest);

@@ -1,5 +1,6 @@
 /* Tests agentd's main function and its state directory: damaged and unwritable files, and the
  * containers that agentd starts after a reboot. */
+#include "agentd/engine/resolver.h"
 #include "tests/lib/surroundings.h"
 
 #include <sys/resource.h>
@@ -171,13 +172,14 @@ static void is_file(const char *name, const char *content, unsigned mode)
 
 static void instance_files(void)
 {
-	_cleanup_free_ char *body = NULL;
+	_cleanup_free_ char *body = NULL, *machine = files_read_resolver();
+	_cleanup_(resolver_clear) struct resolver resolver = resolver_of(machine, "shop");
+	_cleanup_free_ char *resolver_file = resolver_text(&resolver, "10.101.1.1");
 
 	world_with_web(FILES);
 	is_file("files/" WEB "/0", "first", 0444);
 	is_file("files/" WEB "/1", "", 0444);
-	is_file("files/" WEB "/resolv.conf",
-		"search shop.ployz.internal\nnameserver 10.101.1.1\noptions ndots:0\n", 0444);
+	is_file("files/" WEB "/resolv.conf", resolver_file, 0644);
 	agentd_restart();
 	ok(state_exists(ORDER) && state_exists("files/" WEB),
 	   "a restart keeps an instance's files");
