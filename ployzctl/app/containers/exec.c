@@ -2,7 +2,7 @@
 #include "ployzctl/app/containers/containers.h"
 #include "ployzctl/client/attach/attach.h"
 
-#include <sys/ioctl.h>
+#include <poll.h>
 #include <sys/stat.h>
 
 struct exec_options {
@@ -50,13 +50,10 @@ static bool is_turned_off(const struct command *command, const char *key)
 	return false;
 }
 
-/* Without input, such a command would exit at once. */
-static bool is_shell_on_terminal(char *const *words)
+/* A job in the background would be stopped when it reads the terminal. */
+static bool is_on_terminal(void)
 {
-	static char *const shells[] = { "sh", "ash", "bash", "dash", "fish", "ksh", "zsh", NULL };
-
-	return !words[1] && strv_contains(shells, basename(words[0])) && isatty(STDOUT_FILENO) &&
-	       tcgetpgrp(STDIN_FILENO) == getpgrp();
+	return isatty(STDOUT_FILENO) && tcgetpgrp(STDIN_FILENO) == getpgrp();
 }
 
 static int choose_input(const struct command *command, struct attach_command *request,
@@ -69,36 +66,30 @@ static int choose_input(const struct command *command, struct attach_command *re
 				   "cannot use option -T: it conflicts with -t");
 	if (request->input || request->terminal || is_turned_off(command, "interactive"))
 		return 0;
-	request->terminal = !no_terminal && !is_turned_off(command, "tty") &&
-			    is_shell_on_terminal(request->command);
+	request->terminal = !no_terminal && !is_turned_off(command, "tty") && is_on_terminal();
 	request->input = no_terminal || request->terminal;
 	return 0;
 }
 
-/* Reads nothing, because the input may be for a later command of a script. FIONREAD overflows for a
- * large file. */
-static bool is_input_waiting(void)
+/* Whether standard input is a file, or a pipe that is open or has data. Reads nothing, because the
+ * input may be for a later command of a script. */
+static bool has_input(void)
 {
+	struct pollfd pipe = { .fd = STDIN_FILENO, .events = POLLIN };
 	struct stat st;
-	int bytes = 0;
 
 	if (fstat(STDIN_FILENO, &st) < 0 || S_ISCHR(st.st_mode))
 		return false;
-	if (S_ISREG(st.st_mode))
-		return lseek(STDIN_FILENO, 0, SEEK_CUR) < st.st_size;
-	return ioctl(STDIN_FILENO, FIONREAD, &bytes) == 0 && bytes > 0;
+	return poll(&pipe, 1, 0) <= 0 || pipe.revents != POLLHUP;
 }
 
-/* Returns whether it has warned. */
-static bool warn_of_input(const struct attach_command *request)
+static void warn_of_input(const struct command *command, const struct attach_command *request)
 {
-	if (request->input || !is_input_waiting())
-		return false;
-	terminal_line(stderr,
-		      "warning: standard input has data that `%s` does not get; add -i to pass it "
-		      "on, or </dev/null to omit it",
-		      request->command[0]);
-	return true;
+	if (!request->input && !is_turned_off(command, "interactive") && has_input())
+		terminal_line(stderr,
+			      "warning: `%s` does not get standard input; add -i to pass it on, or "
+			      "</dev/null to omit it",
+			      request->command[0]);
 }
 
 /* --- the verbs */
@@ -151,7 +142,6 @@ int verb_exec(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(replica_clear) struct replica replica = { 0 };
 	struct attach_command request = ((const struct exec_options *)command->options)->request;
-	bool quiet = is_turned_off(command, "interactive");
 	int r = target_parse(command->words[0], TARGET_REPLICA, &replica.target, &failure);
 
 	request.command = command->words + 1;
@@ -159,12 +149,9 @@ int verb_exec(struct ployzctl *ctl, const struct command *command)
 		r = choose_input(command, &request, &failure)
 			    ?: check(command->argv, &request, &failure);
 	if (r == 0) {
-		quiet = quiet || warn_of_input(&request);
+		warn_of_input(command, &request);
 		r = attach(ctl, &replica, &request, &failure);
 	}
-	/* The writer of a pipe may have been slow. */
-	if (r >= 0 && !quiet)
-		warn_of_input(&request);
 	if (failure_is_set(&failure))
 		session_report(&failure);
 	if (r >= 0)

@@ -22,19 +22,21 @@ deploy_project() {
 # --- input
 echo rows >dump
 like "$({ ployzctl exec "$service" cat && cat; } <dump 2>&1 | tr '\n' '|')" '^warning: [^|]*add -i[^|]*\|rows\|$' 'unused input is reported once, and stays'
-like "$({ within 60 sleeps 4 >&2 && echo late; } | ployzctl exec "$service" sleep 4 2>&1)" 'add -i' 'also that of a slow pipe'
-is "$(: | ployzctl exec "$service" cat 2>&1)" '' 'an empty pipe is not'
+for verb in exec run; do
+	like "$(within 60 test -e "$verb" | { ployzctl $verb "$service" cat 2>&1; touch "$verb"; })" 'add -i' "$verb: so is a pipe that has no data yet"
+done
+is "$(: | { cat && ployzctl exec "$service" cat 2>&1; })" '' 'a pipe that has ended is not'
 is "$(ployzctl exec -T "$service" cat <dump 2>&1) $(ployzctl exec -iT "$service" cat <dump)" 'rows rows' '-T passes it on'
 is "$(ployzctl exec -T --interactive=false "$service" cat <dump 2>&1)" '' 'unless that is turned off'
 run ployzctl exec -T -t "$service" true
 like "$code $err" '^125 .*conflicts' '-T excludes -t'
 run ployzctl schedule add dump --every 1h -- exec -T "$service" true
 like "$code $err" '^2 .*with -T' 'and is not scheduled'
-typing_start "ployzctl exec $service /bin/sh"
+typing_start "ployzctl exec $service busybox sh -i"
 within 60 screen_has '# '
 types 'exit 4\r'
 typing_end
-is "$code" 4 'a bare shell gets the terminal'
+is "$code" 4 'any command gets the terminal'
 
 # --- entry points
 printf '#!/bin/sh\nexport URL=image\nexec "$@"\n' >enter
