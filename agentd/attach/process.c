@@ -30,8 +30,9 @@ struct process {
 	char *object;	 /* /exec/ID or /containers/ID */
 	struct hijack hijack;
 	struct engine_request *request, *resizing;
-	struct timer *pause; /* until the next inspection */
+	struct timer *pause; /* until the next inspection, or check of the policy */
 	uint64_t pause_usec;
+	uint64_t since_usec;	/* of the request; boot-time clock */
 	uint64_t attached_usec; /* boot-time clock */
 	pid_t pid;		/* 0: not known yet */
 	int signal;		/* to be sent; 0: none */
@@ -441,6 +442,32 @@ static void poll_create(struct process *process)
 	}
 }
 
+/* Whether the policy refuses a new process, and has not been compared with the store since the
+ * request arrived. */
+static bool policy_may_be_old(const struct process *process)
+{
+	const struct agentd *agentd = process->client->agentd;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(agent_start_freep) struct agent_start *order = NULL;
+
+	if (process->spawns && agentd->follow &&
+	    stream_follow_checked(agentd->follow) < process->since_usec)
+		order = order_load(agentd, process->command->target.instance);
+	return order &&
+	       policies_permit_privileges(agentd, order->command.ns, order->service, &failure) < 0;
+}
+
+static void await_policy(struct process *process)
+{
+	if (boot_now_usec() - process->since_usec > COMMAND_WAIT_USEC) {
+		fail(process, "run `ployzctl doctor`",
+		     "the store has not answered with the namespace's policy");
+		return;
+	}
+	stream_follow_check(process->client->agentd->follow);
+	timer_arm(process->pause, HEAD_RETRY_USEC);
+}
+
 /* The engines refuse a command in a paused container, and Docker hangs if the pause comes during
  * the start. */
 static void poll_wait(struct process *process)
@@ -452,6 +479,10 @@ static void poll_wait(struct process *process)
 			  process->command->terminal, &why)) {
 		if (why)
 			fail(process, NEXT_STATUS, why);
+		return;
+	}
+	if (policy_may_be_old(process)) {
+		await_policy(process);
 		return;
 	}
 	process->defers_pause = !process->spawns;
@@ -525,6 +556,7 @@ static struct process *process_new(struct bus_call *call, const struct control *
 		.container = xstrdup(control->container),
 		.hijack.fd = -1,
 		.pause = timer_new(control->agentd->daemon->loop, on_pause_end, process),
+		.since_usec = boot_now_usec(),
 		.pause_usec = INSPECT_FIRST_USEC,
 		.exit_code = -1,
 	};
