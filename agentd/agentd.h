@@ -105,7 +105,7 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 		    size_t *count);
 
 /* --- obstacles.c */
-/* Fills `obstacles` and `unenforced`. */
+/* Fills `obstacles`, `unenforced` and `devices`. */
 void obstacles_list(const struct agentd *agentd, struct agent_listed *listed);
 
 /* --- follow.c */

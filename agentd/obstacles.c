@@ -1,5 +1,6 @@
 /* Obstacles: the conditions under which agentd would refuse a start, so that placerd plans none. */
 #include "agentd/agentd.h"
+#include "agentd/engine/devices.h"
 
 #define NEXT_SPACE "free up space on that disk"
 
@@ -64,4 +65,5 @@ void obstacles_list(const struct agentd *agentd, struct agent_listed *listed)
 	add_network(agentd, listed);
 	add_secrets(agentd, listed);
 	listed->unenforced = strv_copy(agentd->engine->unenforced);
+	listed->devices = devices_list(agentd->engine->cdi_directories);
 }

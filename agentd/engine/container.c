@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "agentd/engine/resolver.h"
+#include "lib/model/manifest/cdi.h"
 #include "lib/model/manifest/privileges.h"
 
 /* Makes the OOM killer kill containers before the machine's own processes. */
@@ -317,19 +318,27 @@ static void set_privileges(const struct service *service, const struct container
 		json_object_set_new(host, "Privileged", json_true());
 }
 
-static json_t *devices_of(char *const *devices)
+static void set_devices(char *const *devices, json_t *host)
 {
-	json_t *list = json_array();
+	_cleanup_json_ json_t *paths = json_array(), *names = json_array();
 
-	for (; *devices; devices++) {
+	for (; devices && *devices; devices++) {
 		_cleanup_(strv_freep) char **parts = strv_split(*devices, ":");
 
-		json_array_append_new(list, json_pack("{s:s, s:s, s:s}", "PathOnHost", parts[0],
-						      "PathInContainer", parts[1] ?: parts[0],
-						      "CgroupPermissions",
-						      parts[1] && parts[2] ? parts[2] : "rwm"));
+		if (cdi_name_valid(*devices))
+			json_array_append_new(names, json_string(*devices));
+		else
+			json_array_append_new(paths,
+					      json_pack("{s:s, s:s, s:s}", "PathOnHost", parts[0],
+							"PathInContainer", parts[1] ?: parts[0],
+							"CgroupPermissions",
+							parts[1] && parts[2] ? parts[2] : "rwm"));
 	}
-	return list;
+	if (json_array_size(paths))
+		json_object_set(host, "Devices", paths);
+	if (json_array_size(names))
+		json_object_set_new(host, "DeviceRequests",
+				    json_pack("[{s:s, s:O}]", "Driver", "cdi", "DeviceIDs", names));
 }
 
 static void set_options(const struct service *service, json_t *body, json_t *host)
@@ -344,8 +353,7 @@ static void set_options(const struct service *service, json_t *body, json_t *hos
 		json_object_set_new(host, "ReadonlyRootfs", json_true());
 	if (service->group_add)
 		json_object_set_new(host, "GroupAdd", container_strings(service->group_add));
-	if (service->devices)
-		json_object_set_new(host, "Devices", devices_of(service->devices));
+	set_devices(service->devices, host);
 }
 
 int container_permit(const char *ns, const struct service *service, const struct volume *volumes,

@@ -1,6 +1,7 @@
 /* Engine: the connection to the container engine, its properties, and the stream of its events. */
 #include "agentd/engine/engine.h"
 #include "agentd/agentd.h"
+#include "agentd/engine/devices.h"
 
 #define UNIX_SCHEME "unix://"
 #define EVENT_MAX_BYTES (1024 * 1024) /* maximum length of an event line */
@@ -61,6 +62,7 @@ void engine_free(struct engine *engine)
 	free(engine->error);
 	free(engine->unsupported);
 	strv_free(engine->unenforced);
+	strv_free(engine->cdi_directories);
 	free(engine);
 }
 
@@ -303,6 +305,8 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	follow_live_restore(engine, answer->json);
 	engine->in_swarm = is_in_swarm(answer->json);
 	engine->containerd = has_containerd_store(answer->json);
+	strv_free(engine->cdi_directories);
+	engine->cdi_directories = devices_directories(answer->json, engine->version);
 	strv_free(steal(engine->unenforced));
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
 		if (json_is_false(json_object_get(answer->json, limits[i].info)))

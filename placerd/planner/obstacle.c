@@ -1,6 +1,8 @@
 /* Obstacle (pure): what a machine's agentd or kernel cannot do for a service. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/manifest/cdi.h"
+
 static bool concerns(const struct obstacle *obstacle, const struct service *service)
 {
 	if (obstacle->scope != OBSTACLE_SECRET_FILES)
@@ -25,10 +27,40 @@ static const struct mount *foreign_tmpfs(const struct service *service, const st
 	return NULL;
 }
 
+/* Returns a CDI device that the machine lacks, or NULL. */
+static const char *missing_device(const struct service *service, const struct probe *probe)
+{
+	for (char **device = service->devices; device && *device; device++)
+		if (cdi_name_valid(*device) && !strv_contains(probe->devices, *device))
+			return *device;
+	return NULL;
+}
+
+static char *refuse_device(const char *device, const struct host *host, char **ret_hint)
+{
+	const struct probe *probe = host->view->probe;
+	_cleanup_free_ char *joined =
+		strv_count(probe->devices) ? strv_join(probe->devices, ", ") : NULL;
+
+	if (ret_hint)
+		*ret_hint = xasprintf(
+			"on machine %s, describe the device in a file in /etc/cdi that all users "
+			"can "
+			"read%s, and use Docker 28.2, Podman 5.4 or a later version",
+			host->view->member->id,
+			str_starts(device, "nvidia.com/")
+				? " (`nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` there)"
+				: "");
+	if (!joined)
+		return xasprintf("it has no device %s", device);
+	return xasprintf("it has no device %s, only %.200s", device, joined);
+}
+
 char *obstacle_find(const struct placing *placing, const struct host *host, char **ret_hint)
 {
 	const struct probe *probe = host->view->probe;
 	const struct mount *tmpfs = foreign_tmpfs(placing->service, probe);
+	const char *device = missing_device(placing->service, probe);
 
 	for (size_t i = 0; i < probe->n_obstacles; i++) {
 		const struct obstacle *obstacle = &probe->obstacles[i];
@@ -40,6 +72,8 @@ char *obstacle_find(const struct placing *placing, const struct host *host, char
 					      obstacle->hint);
 		return xstrdup(obstacle->reason);
 	}
+	if (device)
+		return refuse_device(device, host, ret_hint);
 	if (!tmpfs)
 		return NULL;
 	if (ret_hint)

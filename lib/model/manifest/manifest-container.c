@@ -5,6 +5,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
+#include "lib/model/manifest/cdi.h"
 #include "lib/model/manifest/path.h"
 #include "lib/model/manifest/targets.h"
 
@@ -163,6 +164,8 @@ static bool device_valid(_unused_ const struct service *s, const char *text)
 	_cleanup_free_ char *joined = strv_join(parts, ":");
 	size_t count = strv_count(parts);
 
+	if (cdi_name_valid(text))
+		return true;
 	if (count < 1 || count > 3 || !streq(joined, text))
 		return false;
 	for (const char *p = count == 3 ? parts[2] : ""; *p; p++)
@@ -199,7 +202,8 @@ static void check_items(struct check *c, const struct service *s)
 		{ "extra_hosts", s->extra_hosts, MANIFEST_MAX_LIST, host_valid,
 		  "NAME:ADDRESS, such as db:192.0.2.1, db:2001:db8::1 or db:host-gateway" },
 		{ "devices", s->devices, MANIFEST_MAX_LIST, device_valid,
-		  "HOST[:CONTAINER[:PERMISSIONS]], such as /dev/sdb:/dev/disk:rwm" },
+		  "HOST[:CONTAINER[:PERMISSIONS]], such as /dev/sdb:/dev/disk:rwm, or a CDI name, "
+		  "such as nvidia.com/gpu=all" },
 		{ "expand", s->expand, MANIFEST_MAX_LIST, variable_valid,
 		  "a key of `env` without $ or )" },
 		{ "create_paths", s->create_paths, MANIFEST_MAX_LIST, created_path_valid,

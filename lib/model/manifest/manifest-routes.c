@@ -1,5 +1,6 @@
-/* Finds what the routes of a manifest need: secrets and features (pure). */
+/* Finds the secrets that the routes of a manifest need, and the features of its values (pure). */
 #include "lib/base/str.h"
+#include "lib/model/manifest/cdi.h"
 #include "lib/model/manifest/manifest.h"
 
 /* Sets *found when it has passed `last`, and returns the next secret. */
@@ -43,12 +44,25 @@ bool manifest_has_route_secrets(const struct manifest *manifest)
 	return false;
 }
 
+static void add_device_feature(const struct service *service, struct pairs *needs)
+{
+	const char *feature = feature_name(FEATURE_ALIKE);
+
+	for (size_t i = 0; service->devices && service->devices[i]; i++) {
+		_cleanup_free_ char *path = xasprintf("services.%s.devices[%zu]", service->name, i);
+
+		if (cdi_name_valid(service->devices[i]) && !pairs_get(needs, feature))
+			pairs_add(needs, feature, path);
+	}
+}
+
 void manifest_features(const struct manifest *manifest, struct pairs *needs)
 {
 	codec_features(&manifest_schema, manifest, needs);
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const struct service *service = &manifest->services[i];
 
+		add_device_feature(service, needs);
 		for (size_t j = 0; j < service->n_routes; j++) {
 			const struct http_route *http = service->routes[j].http;
 			_cleanup_free_ char *path = NULL;

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "lib/base/str.h"
+#include "lib/model/manifest/cdi.h"
 #include "lib/model/manifest/path.h"
 
 #define CAPABILITY_PREFIX "CAP_"
@@ -204,11 +205,13 @@ static void compare_paths(struct checking *p, struct privileges *given,
 	for (size_t i = 0; service->devices && service->devices[i]; i++) {
 		const char *device = service->devices[i];
 
-		if (path_listed(given->devices, device, false))
+		if (cdi_name_valid(device) ? cdi_is_permitted(given->devices, device)
+					   : path_listed(given->devices, device, false))
 			continue;
 		refuse(p, xasprintf("devices[%zu]", i), "device %s is " ONLY_BY_POLICY, device);
 		if (p->extends)
-			strv_push(&given->devices, xstrndup(device, strcspn(device, ":")));
+			strv_push(&given->devices,
+				  xstrndup(device, (size_t)cdi_source_length(device)));
 	}
 }
 
@@ -275,7 +278,7 @@ static bool is_host_path(const char *text)
 
 static bool is_device(const char *text)
 {
-	return !file_path_error(text);
+	return cdi_name_valid(text) || !file_path_error(text);
 }
 
 int privileges_validate(const struct privileges *given, struct failure *failure)
@@ -289,7 +292,8 @@ int privileges_validate(const struct privileges *given, struct failure *failure)
 		{ "host_paths", given->host_paths, is_host_path,
 		  "an absolute path without `..`, such as /srv/media or /var/log:ro" },
 		{ "capabilities", given->capabilities, is_name, "a name such as NET_ADMIN" },
-		{ "devices", given->devices, is_device, "a path such as /dev/dri" },
+		{ "devices", given->devices, is_device,
+		  "a path such as /dev/dri, or a CDI name such as nvidia.com/gpu=all" },
 		{ "sysctls", given->sysctls, is_name, "a name such as net.ipv4.ip_forward" },
 	};
 

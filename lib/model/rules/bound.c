@@ -3,6 +3,7 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
+#include "lib/model/manifest/cdi.h"
 
 char *service_bond(const struct service *service)
 {
@@ -15,7 +16,7 @@ char *service_bond(const struct service *service)
 	if (service->host_network)
 		return xstrdup("the host's network");
 	if (strv_count(service->devices))
-		return xasprintf("the device %.*s", (int)strcspn(service->devices[0], ":"),
+		return xasprintf("the device %.*s", cdi_source_length(service->devices[0]),
 				 service->devices[0]);
 	for (size_t i = 0; i < service->n_mounts; i++)
 		if (service->mounts[i].bind)

@@ -1,6 +1,7 @@
 /* `ployzctl ns policy`: shows and sets the resource limits and privileges of a namespace. */
 #include <inttypes.h>
 
+#include "lib/model/manifest/cdi.h"
 #include "lib/model/manifest/policy.h"
 #include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/core/context.h"
@@ -46,6 +47,16 @@ static const struct policy_key *key_of(const char *change)
 	return NULL;
 }
 
+static bool has_cdi_name(const char *change)
+{
+	_cleanup_(strv_freep) char **items = strv_split(strchr(change, '=') + 1, ",");
+
+	for (char **item = items; item && *item; item++)
+		if (cdi_name_valid(*item))
+			return true;
+	return false;
+}
+
 /* Returns the latest feature that the changed privileges need, if there are any. */
 static enum feature privileges_feature(char *const *changes)
 {
@@ -56,6 +67,9 @@ static enum feature privileges_feature(char *const *changes)
 
 		if (key && key->privilege > latest)
 			latest = key->privilege;
+		/* An older agentd cannot decode a policy with the name of a CDI device. */
+		if (str_starts(*changes, "devices=") && has_cdi_name(*changes))
+			latest = MAX2(latest, FEATURE_ALIKE);
 	}
 	return latest;
 }

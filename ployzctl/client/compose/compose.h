@@ -2,8 +2,8 @@
  * on trees of nodes, so that every message has the line that caused it:
  *
  *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   runtime, ports, files, sources, binds, mounts, traefik, proxies, networks, order,
- *               globals, names, unset, sealing, translate
+ *   translate   runtime, devices, ports, files, sources, binds, mounts, traefik, proxies, networks,
+ * order, globals, names, unset, sealing, translate
  *
  * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -268,6 +268,10 @@ void runtime_translate(const struct compose_service *s);
 void runtime_finish(const struct compose_service *s);
 /* Whether the service runs the server of a well-known database. */
 bool runtime_is_database(const struct compose_service *s);
+
+/* --- devices.c */
+
+void devices_translate(const struct compose_service *s);
 
 /* --- ports.c */
 

@@ -329,6 +329,7 @@ static void long_service(struct compose *c, struct node *service, const char *di
 	as_list(service, "secrets", "source");
 	as_list(service, "configs", "source");
 	as_list(service, "tmpfs", NULL);
+	as_list(service, "gpus", "count");
 	long_ports(c, service);
 	long_mounts(c, as_list(service, "volumes", NULL), directory);
 	long_hosts(c, service);

@@ -43,7 +43,7 @@ struct key {
 #define NO_SETTING "a manifest has no such setting; remove it"
 #define OWN_SPACES "each container has its own; remove it"
 #define BY_HAND "build the image yourself, and write `image` without `build`"
-#define NO_GPU "Ployz does not choose devices; write `devices: [/dev/NAME]` directly in the service"
+#define BY_NAME "name each device, as in `devices: [/dev/NAME]`, or write `gpus: all`"
 #define DEPLOYS "a deploy commits all services at once, or none"
 
 static const struct key build_keys[] = {
@@ -81,11 +81,19 @@ static const struct key limit_keys[] = {
 	COPY("pids", TEXT, "resources/pids"),
 	END,
 };
+static const struct key request_keys[] = {
+	READ("capabilities", TEXTS),
+	READ("count", TEXT),
+	READ("device_ids", TEXTS),
+	READ("driver", TEXT),
+	LOST("options", "the device's CDI file has its settings"),
+	END,
+};
 static const struct key reservation_keys[] = {
 	READ("cpus", TEXT),
 	READ("memory", TEXT),
-	REFUSE("devices", NO_GPU),
-	REFUSE("generic_resources", NO_GPU),
+	INNER("devices", OBJECTS, request_keys),
+	REFUSE("generic_resources", BY_NAME),
 	END,
 };
 static const struct key restart_keys[] = {
@@ -225,7 +233,7 @@ static const struct key service_keys[] = {
 	INNER("depends_on", NAMED, dependency_keys),
 	INNER("deploy", OBJECT, deploy_keys),
 	IDLE("develop", "it is for `docker compose watch`"),
-	REFUSE("device_cgroup_rules", NO_GPU),
+	REFUSE("device_cgroup_rules", BY_NAME),
 	READ("devices", LIST),
 	LOST("dns", RESOLVER),
 	LOST("dns_opt", RESOLVER),
@@ -238,7 +246,7 @@ static const struct key service_keys[] = {
 	READ("extends", ANY),
 	REFUSE("external_links", "remove it, and use the name SERVICE.NAMESPACE.ployz.internal"),
 	COPY("extra_hosts", TEXTS, "extra_hosts"),
-	REFUSE("gpus", NO_GPU),
+	INNER("gpus", OBJECTS, request_keys),
 	COPY("group_add", TEXTS, "group_add"),
 	INNER("healthcheck", OBJECT, health_keys),
 	READ("hostname", TEXT),
@@ -274,7 +282,8 @@ static const struct key service_keys[] = {
 	IDLE("pull_refresh_after", "images are pulled only by a deploy"),
 	COPY("read_only", FLAG, "read_only"),
 	READ("restart", TEXT),
-	REFUSE("runtime", "make it the engine's default runtime, and remove the key"),
+	REFUSE("runtime", "remove the key; for a GPU write `gpus: all`, or else make it the "
+			  "engine's default runtime"),
 	COPY("scale", TEXT, "replicas"),
 	INNER("secrets", OBJECTS, grant_keys),
 	READ("security_opt", TEXTS),

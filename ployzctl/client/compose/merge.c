@@ -1,6 +1,8 @@
 /* Merges one Compose file into another, or a service into the one that it extends. */
 #include "ployzctl/client/compose/compose.h"
 
+#include "lib/model/manifest/cdi.h"
+
 /* The lists that are extended. Any other, such as a command, is replaced. */
 static char *const extended[] = {
 	"aliases",	"cache_from", "cap_add",   "cap_drop",	   "configs",	  "constraints",
@@ -18,8 +20,11 @@ static char *identity_of(const char *list, const struct node *item)
 		return xasprintf("%s %s %s %s", compose_text(item, "host_ip") ?: "0.0.0.0",
 				 compose_text(item, "published") ?: "", target ?: "",
 				 compose_text(item, "protocol") ?: "tcp");
-	if (streq(list, "devices") && colon)
+	if (streq(list, "devices") && colon && !cdi_name_valid(item->text))
 		return xstrndup(colon + 1, strcspn(colon + 1, ":"));
+	/* Reserved devices have no identity, so they add up. */
+	if (streq(list, "devices") && item->type == NODE_MAP && !node_get(item, "source"))
+		return xasprintf("%p", (const void *)item);
 	if (streq(list, "secrets") && target && str_starts(target, "/run/secrets/"))
 		target += strlen("/run/secrets/");
 	return xstrdup(target ?: compose_text(item, "source") ?: compose_text(item, "path") ?: item->text);

@@ -409,19 +409,6 @@ static void check_capabilities(const struct compose_service *s)
 			"effect (no-new-privileges); if another user needs it, " NEXT_PRIVILEGES);
 }
 
-static void take_device(const struct compose_service *s, const struct node *device)
-{
-	const char *source = compose_text(device, "source") ?: "";
-
-	node_add(node_make(s->to, "devices", NODE_LIST),
-		 node_string(
-			 device,
-			 node_text(device)
-				 ?: compose_print(s->compose, "%s:%s:%s", source,
-						  compose_text(device, "target") ?: source,
-						  compose_text(device, "permissions") ?: "rwm")));
-}
-
 void runtime_translate(const struct compose_service *s)
 {
 	take_health(s);
@@ -439,6 +426,4 @@ void runtime_translate(const struct compose_service *s)
 			compose_warn(s->compose, host,
 				     "a container reaches a program on its machine only on the "
 				     "ports of agentd's machine-port");
-	NODE_EACH (device, node_get(s->from, "devices"))
-		take_device(s, device);
 }

@@ -131,6 +131,7 @@ static void take_service(struct compose *c, const struct node *from, struct node
 			compose_warn(c, value, "the templates of Swarm are not expanded");
 	keep_own_variables(&s);
 	runtime_translate(&s);
+	devices_translate(&s);
 	networks_translate(&s);
 	ports_translate(&s);
 }

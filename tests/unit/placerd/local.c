@@ -39,7 +39,13 @@ static void allow(struct world *world)
 {
 	world->policy = from_text(&policy_schema,
 				  "{'namespace':'shop','host_paths':['/srv'],'ports':['53-9000'],"
-				  "'host_network':true,'devices':['/dev/dri']}");
+				  "'host_network':true,'devices':['/dev/dri','a/b=all']}");
+}
+
+static void give_device(struct world *world)
+{
+	allow(world);
+	strv_push(&world->probes[1]->devices, xstrdup("a/b=0"));
 }
 
 static void finish(struct world *world)
@@ -141,6 +147,19 @@ static const struct row rows[] = {
 	      "start web.0 m1\n" RULE(
 		      "ufw on machine m1",
 		      "ufw route allow proto tcp to 10.101.1.0/24 port 80") "needs m1") },
+
+	{ ROW("a CDI device decides the machine", "m1; m2", NOTHING, "",
+	      WEB(",'devices':['a/b=0']"), "start web.0 m2\nneeds m2"),
+	  .edit = give_device },
+	{ ROW("no machine has it", "m1; m2", NOTHING, "", WEB(",'devices':['a/b=1']"),
+	      "refused: cannot place slot 0 of service web: m1: it has no device a/b=1; m2: it has "
+	      "no device a/b=1, only a/b=0 => on machine m1, describe the device in a file in "
+	      "/etc/cdi that all users can read, and use Docker 28.2, Podman 5.4 or a later "
+	      "version\n"),
+	  .edit = give_device },
+	{ ROW("an instance stays without it", "m1; m2", WEB(",'devices':['a/b=0']"), RUNS,
+	      WEB(",'devices':['a/b=0']"), "no changes\n"),
+	  .edit = give_device },
 
 	{ ROW("a route on port 53", RESOLVER, NOTHING, "", WEB(TCP("53")),
 	      "refused: cannot serve route tcp/53: " RESOLVER_OWNER
