@@ -23,9 +23,9 @@ END
 project() { # project SETTINGS
 	echo "{name: llm, services: {model: {image: 'ployz-hello:1', restart: always, stop_grace_period: 1s, $1}}}" >"$work/compose.yaml"
 }
-has_device() { # has_device VERB REPLICA MACHINES
-	should ctl "$1" "$2" -- sh -c 'echo "$GPU $(head -c 3 /dev/gpu0 | base64)"'
-	prints "^$3 AAAA"
+has_device() { # has_device VERB REPLICA MACHINE
+	should ctl "$1" "$2" -- sh -c 'echo "$(grep -ao "GPU=m." /proc/1/environ) $(head -c 3 /dev/gpu0 | base64)"'
+	prints "^GPU=$3 AAAA"
 }
 
 hosts_start 'classic classic podman-5 podman-4'
