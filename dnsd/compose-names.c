@@ -9,31 +9,6 @@
 #include "lib/model/manifest/compose-name.h"
 #include "lib/model/rules/hostname.h"
 
-static void add_services(struct zone_namespace *ns, const struct head_service *services,
-			 size_t count)
-{
-	for (size_t i = 0; i < count; i++) {
-		if (services[i].compose_project)
-			strv_push_unique(&ns->projects, xstrdup(services[i].compose_project));
-		for (char **network = services[i].compose_networks; network && *network; network++)
-			strv_push_unique(&ns->networks, xstrdup(*network));
-	}
-}
-
-void compose_names_build(struct zone_namespace *ns)
-{
-	strv_free(steal(ns->projects));
-	strv_free(steal(ns->networks));
-	if (!ns->head)
-		return;
-	/* The settings of a branch have the names of its source. */
-	ns->projects = head_sources(ns->head);
-	strv_push_unique(&ns->projects, xstrdup(ns->ns));
-	add_services(ns, ns->head->services, ns->head->n_services);
-	if (ns->head->open)
-		add_services(ns, ns->head->open->services, ns->head->open->n_services);
-}
-
 /* Whether the text up to `end` names one of the namespace's projects. */
 static bool is_project(const struct zone_namespace *ns, const char *text, const char *end)
 {

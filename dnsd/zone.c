@@ -290,6 +290,31 @@ static void build_aliases(struct map *aliases, const struct head_service *servic
 		strv_free(map_remove(aliases, services[i].name));
 }
 
+static void add_compose_names(struct zone_namespace *ns, const struct head_service *services,
+			      size_t count)
+{
+	for (size_t i = 0; i < count; i++) {
+		if (services[i].compose_project)
+			strv_push_unique(&ns->projects, xstrdup(services[i].compose_project));
+		for (char **network = services[i].compose_networks; network && *network; network++)
+			strv_push_unique(&ns->networks, xstrdup(*network));
+	}
+}
+
+static void build_compose_names(struct zone_namespace *ns)
+{
+	strv_free(steal(ns->projects));
+	strv_free(steal(ns->networks));
+	if (!ns->head)
+		return;
+	/* The settings of a branch have the names of its source. */
+	ns->projects = head_sources(ns->head);
+	strv_push_unique(&ns->projects, xstrdup(ns->ns));
+	add_compose_names(ns, ns->head->services, ns->head->n_services);
+	if (ns->head->open)
+		add_compose_names(ns, ns->head->open->services, ns->head->open->n_services);
+}
+
 /* Whether the open deploy lists this committed instance, which is then answered together with the
  * candidates of its service. */
 static bool is_kept(const struct open_deploy *open, const struct instance *fact)
@@ -477,7 +502,7 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		build_aliases(&ns->open_aliases, ns->head->open->services,
 			      ns->head->open->n_services);
 	}
-	compose_names_build(ns);
+	build_compose_names(ns);
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
 	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));) {

@@ -168,8 +168,6 @@ void zone_observe(struct zone *zone, const struct observation *observation);
 
 /* --- compose-names.c; a `text` is a name in lower case, without the search domain */
 
-/* Sets `projects` and `networks` from the head. */
-void compose_names_build(struct zone_namespace *ns);
 /* Removes `.NETWORK` from the end of the text, and returns whether it was there. */
 bool compose_names_cut_network(const struct zone_namespace *ns, char *text);
 /* Returns the service (borrowed) of PROJECT-SERVICE-NUMBER and sets the slot, or returns NULL. */
