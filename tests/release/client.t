@@ -17,7 +17,7 @@ new() {
 }
 
 derived_keys() { # derived_keys old|new
-	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|follow_addresses|sticky)"' | sort -u | xargs
+	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|compose_networks|follow_addresses|sticky)"' | sort -u | xargs
 }
 
 branch_secrets() {
@@ -100,4 +100,8 @@ else
 	ok 'the release deploys a change' old deploy
 	is "$(derived_keys old)" '' '  which locks out no other release'
 fi
+echo 'networks: {default: {name: inner}}' >>"$work/shop/compose.yaml"
+ok 'this tree deploys a network with its own name' new deploy
+ok "the release's client scales the project" old scale shop/web=2
+like "$(derived_keys new)" compose_networks '  and the name stays'
 done_testing
