@@ -5,6 +5,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
+#include "lib/model/manifest/cdi.h"
 
 #define PORT_MAX 65535
 #define PORT_UNPRIVILEGED 1024
@@ -70,6 +71,63 @@ static int check_lists(const void *object, struct failure *failure)
 	return 0;
 }
 
+/* The list of devices is stored under two keys, because an earlier version cannot decode a policy
+ * with a CDI name in `devices`, and its ployzctl would replace such a policy. */
+static int add_device(const struct codec_value *value, void *at)
+{
+	char *device = NULL;
+	const int r = codec_string(value, &device);
+
+	if (r == 0)
+		strv_push(at, device);
+	return r;
+}
+
+static int devices_decode(const struct codec_value *value, void *at)
+{
+	if (!json_is_array(value->json))
+		return codec_refuse(value, NULL, "must be a list of strings");
+	return codec_each(value, add_device, at);
+}
+
+static json_t *devices_encode(char *const *devices, bool cdi)
+{
+	_cleanup_json_ json_t *list = json_array();
+
+	for (; devices && *devices; devices++)
+		if (cdi_name_valid(*devices) == cdi)
+			json_array_append_new(list, json_utf8(*devices));
+	return json_array_size(list) ? steal(list) : NULL;
+}
+
+static json_t *paths_encode(const void *at)
+{
+	return devices_encode(*(char **const *)at, false);
+}
+
+static json_t *names_encode(const void *at)
+{
+	return devices_encode(*(char **const *)at, true);
+}
+
+static void devices_copy(void *to, const void *from)
+{
+	*(char ***)to = strv_copy(*(char **const *)from);
+}
+
+static void devices_free(void *at)
+{
+	strv_free(steal(*(char ***)at));
+}
+
+#define DEVICE_LIST                                                            \
+	.type = "list of strings",                                             \
+	.json_schema = "{\"type\":\"array\",\"items\":{\"type\":\"string\"}}", \
+	.decode = devices_decode
+static const struct codec_custom paths_custom = { DEVICE_LIST, .encode = paths_encode,
+						  .copy = devices_copy, .free = devices_free };
+static const struct codec_custom names_custom = { DEVICE_LIST, .encode = names_encode };
+
 static const struct codec_field policy_fields[] = {
 	FIELD_KEY(struct policy, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct policy, instances, CODEC_INT, .flags = CODEC_OMIT, .note = "0: no limit"),
@@ -88,7 +146,10 @@ static const struct codec_field policy_fields[] = {
 		  .flags = CODEC_OMIT, .note = "PATH or PATH:ro"),
 	FIELD_KEY(struct policy, privileges.capabilities, "capabilities", CODEC_STRV,
 		  .flags = CODEC_OMIT),
-	FIELD_KEY(struct policy, privileges.devices, "devices", CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.devices, "devices", CODEC_CUSTOM,
+		  .custom = &paths_custom, .note = "paths"),
+	FIELD_KEY(struct policy, privileges.devices, "cdi_devices", CODEC_CUSTOM,
+		  .custom = &names_custom, .note = "the CDI names among the devices"),
 	FIELD_KEY(struct policy, privileges.sysctls, "sysctls", CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD_KEY(struct policy, privileges.host_network, "host_network", CODEC_BOOL,
 		  .flags = CODEC_OMIT),
@@ -383,7 +444,7 @@ static char *value_text(const struct policy *policy, const struct codec_field *f
 {
 	const void *at = (const char *)policy + field->offset;
 
-	if (field->type == CODEC_STRV)
+	if (field->type == CODEC_STRV || streq(field->key, "devices"))
 		return strv_join(*(char **const *)at, ",");
 	if (field->type == CODEC_INT && *(const int64_t *)at)
 		return xasprintf("%lld", (long long)*(const int64_t *)at);

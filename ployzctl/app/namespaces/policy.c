@@ -67,7 +67,7 @@ static enum feature privileges_feature(char *const *changes)
 
 		if (key && key->privilege > latest)
 			latest = key->privilege;
-		/* An older agentd cannot decode a policy with the name of a CDI device. */
+		/* An older leased would drop the name of a CDI device. */
 		if (str_starts(*changes, "devices=") && has_cdi_name(*changes))
 			latest = MAX2(latest, FEATURE_ALIKE);
 	}
@@ -122,6 +122,8 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 				"restores the default",
 				"cannot set policy field '%s': no such field", *changes);
 		json_object_del(json, key->name);
+		if (streq(key->name, "devices"))
+			json_object_del(json, "cdi_devices");
 		if (equals[1])
 			json_object_set_new(json, key->name, value_of(key, equals + 1));
 	}

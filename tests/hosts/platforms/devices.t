@@ -60,4 +60,11 @@ should inside m2 rm /run/cdi/gpu.yaml
 should ctl deploy -f "$work/compose.yaml"
 prints 'nothing to change$'
 case_result 'an instance stays when the file disappears'
+
+should ctl ns policy llm devices=/dev/dri
+refuses ctl run llm/model -- true
+prints 'device nvidia.com/gpu=all is allowed only'
+should ctl ns policy llm devices=/dev/dri,nvidia.com/gpu=all
+has_device run llm/model/1 m3
+case_result 'a changed policy applies to the next run'
 done_testing

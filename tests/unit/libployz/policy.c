@@ -250,6 +250,21 @@ static void test_many_ports(void)
 	is(ports, "422, 423, 424, 400-65535", "more ports than a policy can list become a range");
 }
 
+static void test_stored_devices(void)
+{
+	_cleanup_(policy_freep) struct policy *given =
+		policy_of("\"devices\":[\"a/b=0\",\"/dev/a\"]", NULL);
+	_cleanup_(policy_freep) struct policy *copy = codec_copy(&policy_schema, given),
+					      *read = NULL;
+	_cleanup_free_ char *text = codec_print(&policy_schema, copy), *shown = NULL;
+
+	is(text, "{\"namespace\":\"shop\",\"devices\":[\"/dev/a\"],\"cdi_devices\":[\"a/b=0\"]}",
+	   "an earlier version finds only paths in `devices`");
+	codec_parse(&policy_schema, text, strlen(text), CODEC_STRICT, (void **)&read, NULL);
+	shown = policy_privileges(read);
+	is(shown, " devices='/dev/a,a/b=0'", "this one reads one list");
+}
+
 int main(void)
 {
 	test_check();
@@ -257,5 +272,6 @@ int main(void)
 	test_ranges();
 	test_extend();
 	test_many_ports();
+	test_stored_devices();
 	return tap_done();
 }
