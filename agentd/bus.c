@@ -1,5 +1,6 @@
 /* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
+#include "agentd/instance/sockets.h"
 #include "agentd/watch/disks.h"
 #include "agentd/deploy/takeover.h"
 #include "agentd/image/bases.h"
@@ -363,6 +364,8 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 		control = control_of_order(agentd, order);
 		stored_mark(agentd, order->command.ns, order->digest);
 	}
+	if (control && order->report_listening)
+		sockets_follow(control);
 	if (control)
 		control_order(control, order);
 	refused = facts_refused(agentd->facts, order->command.ns);

@@ -1,5 +1,6 @@
 /* List: answers agentd.list with this machine's containers as the engine currently reports them. */
 #include "agentd/agentd.h"
+#include "agentd/instance/sockets.h"
 
 /* An answer in progress, waiting for the container list and for the inspection of each requested
  * image. */
@@ -9,6 +10,7 @@ struct listing {
 	struct timer *notice, *limit;
 	char *ns;
 	char *focus;
+	char **sockets_of;
 	struct agent_listed listed;
 	size_t pending;
 };
@@ -48,11 +50,23 @@ static void add_reservations(const struct agentd *agentd, struct agent_listed *l
 	}
 }
 
+static void add_sockets(const struct listing *listing)
+{
+	for (size_t i = 0; listing->sockets_of && i < listing->listed.n_instances; i++) {
+		struct instance *instance = &listing->listed.instances[i];
+		const struct control *control = control_get(listing->agentd, instance->id);
+
+		if (control && strv_contains(listing->sockets_of, instance->service))
+			instance->sockets = (int)sockets_of(control);
+	}
+}
+
 static void finish(struct listing *listing)
 {
 	assert(listing->pending > 0);
 	if (--listing->pending > 0)
 		return;
+	add_sockets(listing);
 	agent_listed_focus(&listing->listed, listing->focus);
 	if (listing->call)
 		bus_call_ok(listing->call, &listing->listed);
@@ -61,7 +75,13 @@ static void finish(struct listing *listing)
 	codec_clear(&agent_listed_schema, &listing->listed);
 	free(listing->ns);
 	free(listing->focus);
+	strv_free(listing->sockets_of);
 	free(listing);
+}
+
+static void on_sockets(void *userdata)
+{
+	finish(userdata);
 }
 
 static void on_notice(void *userdata)
@@ -283,6 +303,9 @@ void list_answer(struct agentd *agentd, struct bus_call *call, const struct agen
 	engine_ask(agentd->engine, "GET", "/containers/json?all=1", NULL, STEP_DEADLINE_USEC,
 		   on_containers, listing, NULL);
 	ask_images(listing, request);
+	listing->sockets_of = strv_copy(request->sockets_of);
+	if (sockets_examine(agentd, request->images_of, request->sockets_of, on_sockets, listing))
+		listing->pending++;
 }
 
 void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns)

@@ -184,12 +184,25 @@ static void list_images(struct gathering *g)
 	}
 }
 
+/* Returns the services whose order depends on their sockets. The caller owns the list. */
+static char **overlap_services(const struct manifest *manifest)
+{
+	char **names = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (manifest->services[i].overlap != OVERLAP_ALWAYS &&
+		    service_update(manifest, &manifest->services[i], NULL) != UPDATE_STOP_FIRST)
+			strv_push(&names, xstrdup(manifest->services[i].name));
+	return names;
+}
+
 static void on_snapshot(const struct failure *failure, void *userdata)
 {
 	struct gathering *g = userdata;
 	/* The plan of a branch looks for finished instances in its source. */
 	struct probe_request request = { .focus = g->request->n_fills ? NULL
 								      : g->request->manifest->ns };
+	_cleanup_(strv_freep) char **sockets_of = overlap_services(g->request->manifest);
 
 	if (failure) {
 		fail(g, failure);
@@ -198,6 +211,7 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 	list_images(g);
 	request.images = g->images;
 	request.images_of = g->request->manifest->ns;
+	request.sockets_of = sockets_of;
 	g->waiting = 2;
 	g->probed_usec = boot_now_usec();
 	g->manifests = manifests_read(g->placerd, g->snapshot, on_manifests, g);

@@ -168,7 +168,8 @@ struct probing *probe_make(struct placerd *placerd, const struct probe_request *
 	const struct agent_list list = { .images = request->images,
 					 .focus = request->focus,
 					 .images_of = request->images_of,
-					 .image_namespaces = request->image_namespaces };
+					 .image_namespaces = request->image_namespaces,
+					 .sockets_of = request->sockets_of };
 
 	probing->placerd = placerd;
 	probing->fn = fn;

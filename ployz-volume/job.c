@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
+#include "lib/base/owners.h"
 #include "ployz-volume/ployz-volume.h"
 
 #define REQUEST_MS 10000 /* time limit for the arrival of the job */
@@ -254,6 +255,27 @@ static int supervise(struct job *job, struct failure *failure)
 			   report->reason);
 }
 
+static int set_owners(const struct work *work, struct failure *failure)
+{
+	const int r = work->job->create ? owners_apply(work->stream) : owners_revert(work->stream);
+
+	return r < 0 ? fail_errno(failure, -r, "change the owner of a file") : 0;
+}
+
+/* The jobs that open no volume and start no program need no sandbox. */
+static int dispatch(struct job *job, struct failure *failure)
+{
+	const struct volume_job *order = job->work.job;
+
+	if (order && order->kind == JOB_SIGNAL)
+		return signal_run(order, failure);
+	if (order && order->kind == JOB_SOCKETS)
+		return process_list_sockets(order, job->work.stream, failure);
+	if (order && order->kind == JOB_OWNERS)
+		return set_owners(&job->work, failure);
+	return supervise(job, failure);
+}
+
 void job_serve(const struct helper_config *config, uid_t user, int connection)
 {
 	struct failure failure = FAILURE_INIT;
@@ -271,9 +293,7 @@ void job_serve(const struct helper_config *config, uid_t user, int connection)
 	if (r == 0 && job.work.stream >= 0)
 		prepare_stream(job.work.stream);
 	if (r == 0)
-		r = job.work.job && job.work.job->kind == JOB_SIGNAL
-			    ? signal_run(job.work.job, &failure)
-			    : supervise(&job, &failure);
+		r = dispatch(&job, &failure);
 	if (job.work.stream >= 0)
 		shutdown(job.work.stream, SHUT_RDWR);
 	if (r < 0 && job.work.job && job.work.job->path)

@@ -103,6 +103,12 @@ int clone_copy(const struct work *work, struct failure *failure);
 /* The files share their blocks if all of them can. */
 int clone_share(const struct work *work, struct failure *failure);
 
+/* --- process.c: both need the machine's pid namespace */
+
+bool process_is_in_container(pid_t pid, const char *container);
+/* Does a JOB_SOCKETS. */
+int process_list_sockets(const struct volume_job *job, int out, struct failure *failure);
+
 /* --- signal.c */
 
 /* Does a JOB_SIGNAL, which needs the machine's pid namespace and reads no volume. */

@@ -5,28 +5,9 @@
 #include <signal.h>
 
 #define CONTAINER_ID_LENGTH 64
-#define PROC_FILE_MAX (1024 * 1024)
 #define POLL_USEC 50000
 #define GRACE_POLLS 40 /* between SIGHUP and SIGKILL */
 #define KILL_POLLS 10  /* a process may fork while its session is being killed */
-
-static bool file_has(pid_t pid, const char *name, const char *wanted)
-{
-	_cleanup_free_ char *path = xasprintf("/proc/%d/%s", pid, name), *text = NULL;
-
-	return file_read(path, PROC_FILE_MAX, &text, NULL) == 0 && strstr(text, wanted);
-}
-
-/* The pid may have been reused, or belong to another pid namespace. A container without a cgroup is
- * known by the file that its engine mounts as /etc/hostname. */
-static bool is_in_container(pid_t pid, const char *container)
-{
-	_cleanup_free_ char *docker = xasprintf("%s/hostname /etc/", container);
-	_cleanup_free_ char *podman = xasprintf("%s/userdata/hostname /etc/", container);
-
-	return file_has(pid, "cgroup", container) || file_has(pid, "mountinfo", docker) ||
-	       file_has(pid, "mountinfo", podman);
-}
 
 /* Returns the number of processes, or a negative errno. */
 static int signal_session(pid_t session, const char *container, int number)
@@ -41,7 +22,8 @@ static int signal_session(pid_t session, const char *container, int number)
 		int64_t pid;
 
 		if (int_parse(entry->d_name, 2, INT_MAX, &pid) < 0 ||
-		    getsid((pid_t)pid) != session || !is_in_container((pid_t)pid, container))
+		    getsid((pid_t)pid) != session ||
+		    !process_is_in_container((pid_t)pid, container))
 			continue;
 		if (kill((pid_t)pid, number) < 0 && errno != ESRCH)
 			return -errno;

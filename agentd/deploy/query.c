@@ -2,6 +2,7 @@
  * the sequence of the PLOYZ_FACTS entry that holds the observed state. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
+#include "agentd/instance/sockets.h"
 
 struct query_item {
 	char *id;
@@ -115,6 +116,8 @@ struct agent_instance queries_describe(const struct agentd *agentd, struct insta
 		.finishing = control && control_job_is_replaced(control),
 		.crash = control ? control->crash : NULL,
 		.miss = control ? control->miss : NULL,
+		.listens = control && control->fact->state == INSTANCE_STARTING &&
+			   sockets_of(control) > SOCKETS_NONE,
 	};
 }
 

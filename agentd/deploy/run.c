@@ -471,6 +471,31 @@ static bool use_copies(struct run *run)
 	return r == 0;
 }
 
+/* Podman has filled the volumes even if it then refuses a command that the image lacks. */
+static void on_initialized(const struct engine_answer *answer, void *userdata)
+{
+	struct run *run = userdata;
+
+	run->request = NULL;
+	if (answer->error < 0)
+		end(run, RAN_FAILED, -1, xstrdup(answer->message));
+	else
+		end(run, RAN_DONE, 0, NULL);
+}
+
+/* Docker fills an empty volume when it creates a container, and Podman when it initializes one. */
+static void finish_creation(struct run *run)
+{
+	struct engine *engine = run->runs->agentd->engine;
+	_cleanup_free_ char *path = xasprintf("/libpod/containers/%s/init", run->container);
+
+	if (engine->podman)
+		engine_ask(engine, "POST", path, NULL, run->order->service->pre_deploy->timeout,
+			   on_initialized, run, &run->request);
+	else
+		end(run, RAN_DONE, 0, NULL);
+}
+
 static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
@@ -484,6 +509,10 @@ static void start(struct run *run)
 	if (mounts_permit(run->runs->agentd, &run->order->command, run->order->service,
 			  VOLUME_SET(run->order), &failure) < 0) {
 		end(run, RAN_FAILED, -1, xstrdup(failure.message));
+		return;
+	}
+	if (run->order->create_only) {
+		finish_creation(run);
 		return;
 	}
 	if (!is_only_command(run) || !use_copies(run))

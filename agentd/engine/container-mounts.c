@@ -113,6 +113,7 @@ static bool may_copy(const struct volume_set *volumes, const struct mount *mount
 	const struct volume *volume = volume_set_get(volumes, mount->volume);
 
 	return strv_contains(volumes->created, mount->volume) &&
+	       !strv_contains(volumes->filled, mount->volume) &&
 	       !(mount->readonly && (volume->owner || volume->perm));
 }
 

@@ -73,6 +73,8 @@ static json_t *labels_of(const struct service *service, const struct agent_comma
 	static const char *const none[] = { "instance", "slot", "run" };
 	json_t *labels = json_object();
 
+	/* Keeps Watchtower away, whose copy of a container would get no traffic. */
+	json_object_set_new(labels, "com.centurylinklabs.watchtower.enable", json_string("false"));
 	for (size_t i = 0; i < service->labels.count; i++)
 		json_object_set_new(labels, service->labels.items[i].key,
 				    json_string(service->labels.items[i].value));

@@ -192,10 +192,12 @@ struct volume_set {
 	const struct pairs *generations; /* volume → generation to mount; absent: 1 */
 	char *const *paths;		 /* host paths that the deploy creates */
 	const char *digest;		 /* of the service's image, or NULL */
+	char *const *filled;		 /* those of `created` that have the images' files */
 };
 #define VOLUME_SET(order)                                                                        \
 	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes, \
-				     &(order)->generations, (order)->new_paths, (order)->digest })
+				     &(order)->generations, (order)->new_paths, (order)->digest, \
+				     (order)->filled })
 /* Returns the limit that the manifest sets, in bytes, or 0. `service` may be NULL. */
 static inline uint64_t service_memory_limit(const struct service *service)
 {

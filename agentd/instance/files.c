@@ -2,6 +2,7 @@
  * container's configuration needs. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
+#include "agentd/instance/file-access.h"
 
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -135,7 +136,7 @@ static int write_target(const char *directory, const struct service *service,
 		return symlink(content, path) < 0 && errno != EEXIST ? -errno : 0;
 	}
 	content = setting_content(file, &size);
-	return content ? file_write_atomic(path, content, size, (unsigned)setting_mode(file))
+	return content ? file_write_atomic(path, content, size, file_access_mode(service, file))
 		       : -EINVAL;
 }
 
@@ -144,8 +145,10 @@ int files_write(const struct agentd *agentd, const char *instance, const struct 
 {
 	_cleanup_free_ char *directory = files_directory(agentd, instance);
 	_cleanup_(targets_free) struct target_list targets = targets_of(service);
+	_cleanup_(strbuf_clear) struct strbuf owners = STRBUF_INIT;
 	int r = service->files.count ? directory_make(directory, 0755) : 0;
 
+	file_access_revert(agentd, directory);
 	for (size_t i = 0; i < targets.count && r >= 0; i++)
 		r = write_target(directory, service, &targets.items[i]);
 	/* A directory gets its mode after its entries, because the mode may exclude agentd. */
@@ -153,10 +156,13 @@ int files_write(const struct agentd *agentd, const char *instance, const struct 
 		const struct setting *file = targets.items[i - 1].file;
 		_cleanup_free_ char *path = place_of(directory, &targets.items[i - 1]);
 
-		if (file && file->directory && chmod(path, (mode_t)setting_mode(file)) < 0)
+		if (file && file->directory && chmod(path, file_access_mode(service, file)) < 0)
 			r = -errno;
+		if (file && !file->secret)
+			file_access_add(&owners, service, file, path + strlen(directory) + 1);
 	}
-	return r < 0 ? write_failure(directory, r, failure) : 0;
+	return r < 0 ? write_failure(directory, r, failure)
+		     : file_access_apply(agentd, directory, &owners, failure);
 }
 
 /* Follows no symbolic link. Returns 0 or a negative errno. */
@@ -185,8 +191,10 @@ static int remove_tree(const char *path)
 void files_remove(const struct agentd *agentd, const char *instance)
 {
 	_cleanup_free_ char *directory = files_directory(agentd, instance);
-	int r = remove_tree(directory);
+	int r = 0;
 
+	file_access_revert(agentd, directory);
+	r = remove_tree(directory);
 	if (r < 0)
 		log_errno(LOG_WARNING, r, "cannot remove %s", directory);
 	secrets_close(agentd, instance);

@@ -86,7 +86,8 @@ void image_probe_read(const json_t *image, const struct service *service, struct
 		if (ready->check_from_image)
 			take_checks(check, ready);
 	} else if (ready->tcp) {
-		ret->source = "the service's first TCP port";
+		ret->source = ready->any_port ? "the service's TCP ports"
+					      : "the service's first TCP port";
 	} else if (!overridden && service->network != NETWORK_NONE) {
 		add_ports(ret, json_object_get(config, "ExposedPorts"));
 		ret->source = "the image's EXPOSE";

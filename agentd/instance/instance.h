@@ -123,6 +123,12 @@ struct retirement {
 	uint64_t until_usec; /* the end of its grace, boot-time clock */
 	bool signalled;
 };
+struct known_sockets { /* see sockets.h */
+	pid_t pid;
+	enum instance_sockets kind;
+	size_t tested_ports;
+	uint64_t read_usec; /* by sockets_follow(), boot-time clock */
+};
 struct control {
 	struct agentd *agentd;
 	struct instance *fact;	   /* owned by facts.c */
@@ -203,6 +209,7 @@ struct control {
 	struct retirement retirement;
 	pid_t pid;	      /* of its process at the last inspection; 0: unknown */
 	struct timer *outage; /* polls that process while the engine is unreachable */
+	struct known_sockets sockets;
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */

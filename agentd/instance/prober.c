@@ -13,6 +13,9 @@
 #define PROBE_ANSWER_MAX (64 * 1024)	/* only the HTTP status is evaluated */
 #define THAW_USEC (10 * 1000000ull)	/* for the engine to resume a container after a freeze */
 #define EXPECTED_USEC (10 * 1000000ull) /* the first page of a new process can be slow */
+/* With `ready.any_port`, a new process has this long to open its first port before another counts.
+ */
+#define FIRST_PORT_USEC (5 * 1000000ull)
 
 struct prober {
 	struct agentd *agentd;
@@ -32,8 +35,9 @@ struct prober {
 	bool needs_image;		   /* the image has not been inspected yet */
 	bool timed_out;			   /* the last probe got no answer in time */
 	struct image_probe image;
-	size_t port;		      /* index of the exposed port to try */
-	size_t ports_tried;	      /* exposed ports that the running probe has found closed */
+	size_t port;		      /* index of the exposed or declared port to try */
+	size_t ports_tried;	      /* those that the running probe has found closed */
+	bool first_port_opened;	      /* no other port counts any more */
 	struct port_checks *expected; /* this field and the next: see prober_use_expected() */
 	struct probe_miss **miss;
 	struct port_probe *ports;
@@ -189,6 +193,7 @@ static void passed(struct prober *prober)
 {
 	cancel_probe(prober);
 	prober->ports_tried = 0;
+	prober->first_port_opened |= prober->port == 0;
 	if (!prober->expected) {
 		report_pass(prober);
 		return;
@@ -214,13 +219,39 @@ static void drop_guess(struct prober *prober)
 	passed(prober);
 }
 
-/* Selects the next exposed port. Returns false if the running probe has tried them all. */
+/* Returns the service's TCP port with this index among them, or NULL. */
+static const struct port *tcp_port(const struct service *service, size_t index)
+{
+	for (size_t i = 0; i < service->n_ports; i++)
+		if (service->ports[i].protocol == PROTOCOL_TCP && index-- == 0)
+			return &service->ports[i];
+	return NULL;
+}
+
+/* Returns the number of ports of which any one passes the probe; 0 or 1: there is no choice. */
+static size_t count_ports(const struct prober *prober)
+{
+	size_t count = 0;
+
+	if (!prober->ready.tcp || !prober->ready.any_port || prober->service->ready->tcp)
+		return prober->image.n_ports;
+	if (prober->first_port_opened ||
+	    (!prober->schedule.ready && boot_now_usec() - prober->schedule.begun < FIRST_PORT_USEC))
+		return 1;
+	while (tcp_port(prober->service, count))
+		count++;
+	return count;
+}
+
+/* Selects the next port. Returns false if the running probe has tried them all. */
 static bool next_port(struct prober *prober)
 {
-	if (!prober->image.n_ports)
+	const size_t count = count_ports(prober);
+
+	if (!count)
 		return false;
-	prober->port = (prober->port + 1) % prober->image.n_ports;
-	prober->ports_tried = (prober->ports_tried + 1) % prober->image.n_ports;
+	prober->port = (prober->port + 1) % count;
+	prober->ports_tried = (prober->ports_tried + 1) % count;
 	return prober->ports_tried > 0;
 }
 
@@ -251,6 +282,8 @@ static int port_of(const struct prober *prober)
 	const char *name = port_name(&prober->ready);
 	const struct port *port = name ? service_port(prober->service, name) : NULL;
 
+	if (port && prober->port)
+		port = tcp_port(prober->service, prober->port);
 	return port ? (int)port->port : prober->image.ports[prober->port];
 }
 

@@ -2,6 +2,7 @@
  * to a tmpfs, from which the engine mounts them. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
+#include "agentd/instance/file-access.h"
 
 #include <errno.h>
 #include <linux/magic.h>
@@ -128,7 +129,8 @@ static int open_variable(const struct agentd *agentd, const struct sealed_list *
 }
 
 static int open_file(const struct agentd *agentd, const struct sealed_list *from,
-		     const struct setting *setting, const char *path, struct failure *failure)
+		     const struct setting *setting, const char *path, unsigned mode,
+		     struct failure *failure)
 {
 	char *value = NULL;
 	size_t size = 0;
@@ -136,7 +138,7 @@ static int open_file(const struct agentd *agentd, const struct sealed_list *from
 
 	if (r < 0)
 		return r;
-	r = file_write_atomic(path, value, size, (unsigned)setting_mode(setting));
+	r = file_write_atomic(path, value, size, mode);
 	secret_value_free(value, size);
 	return r < 0 ? failure_set(failure, FAILURE_FAILED, NULL, "cannot write %s: %s", path,
 				   strerror(-r))
@@ -168,14 +170,23 @@ int secrets_open(const struct agentd *agentd, const char *instance, const struct
 		 const struct sealed_list *from, struct pairs *ret_env, struct failure *failure)
 {
 	_cleanup_free_ char *directory = secrets_directory(agentd, instance);
+	_cleanup_(strbuf_clear) struct strbuf owners = STRBUF_INIT;
 	int r = secrets_in_files(service) ? make_directory(agentd, directory, failure) : 0;
 
 	for (size_t i = 0; r == 0 && i < service->files.count; i++) {
+		const struct setting *file = &service->files.items[i];
 		_cleanup_free_ char *path = xasprintf("%s/%zu", directory, i);
 
-		if (service->files.items[i].secret)
-			r = open_file(agentd, from, &service->files.items[i], path, failure);
+		if (!file->secret)
+			continue;
+		r = open_file(agentd, from, file, path, file_access_mode(service, file), failure);
+		file_access_add(&owners, service, file, basename(path));
 	}
+	if (r == 0)
+		r = file_access_apply(agentd, directory, &owners, failure);
+	/* Removes the files, because secrets_open_again() would take them for complete. */
+	if (r < 0 && owners.size)
+		directory_remove(directory);
 	for (size_t i = 0; r == 0 && ret_env && i < service->env.count; i++)
 		if (service->env.items[i].secret)
 			r = open_variable(agentd, from, &service->env.items[i], ret_env, failure);

@@ -1,6 +1,7 @@
 /* Jobs: sends one job to ployz-volume, and reads its steps. See lib/model/transfer/volume-job.h. */
 #include "agentd/volume/volume.h"
 
+#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -109,21 +110,30 @@ static int send_order(int fd, const struct volume_job *order, int stream)
 	return sendmsg(fd, &message, MSG_NOSIGNAL) < 0 && errno != EPIPE ? -errno : 0;
 }
 
-static int submit(struct job *job, const struct volume_job *order, int stream)
+/* Returns the connection on which the job has been sent, or a negative errno. */
+static int send_job(const char *path, const struct volume_job *order, int stream)
 {
-	const char *path = job->agentd->config->volume_socket;
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	_cleanup_close_ int fd = -1;
 	int r;
 
 	if (strlen(path) >= sizeof(address.sun_path))
 		return -ENAMETOOLONG;
 	memcpy(address.sun_path, path, strlen(path));
-	job->fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (job->fd < 0 || connect(job->fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
 		return -errno;
-	r = send_order(job->fd, order, stream);
-	if (r < 0)
-		return r;
+	r = send_order(fd, order, stream);
+	return r < 0 ? r : fd_steal(&fd);
+}
+
+static int submit(struct job *job, const struct volume_job *order, int stream)
+{
+	const int fd = send_job(job->agentd->config->volume_socket, order, stream);
+
+	if (fd < 0)
+		return fd;
+	job->fd = fd;
 	return sd_event_add_io(job->agentd->daemon->loop, &job->source, job->fd, EPOLLIN,
 			       on_message, job);
 }
@@ -146,9 +156,35 @@ struct job *job_start(struct agentd *agentd, const struct volume_job *order, int
 		timer_arm(job->limit, 0);
 	else if (order->kind == JOB_CHECK || order->kind == JOB_FORGET)
 		timer_arm(job->limit, JOB_BRIEF_USEC);
+	else if (order->kind == JOB_SOCKETS)
+		timer_arm(job->limit, JOB_INSTANT_USEC);
 	else if (order->kind == JOB_MEASURE || order->kind == JOB_FILES)
 		timer_arm(job->limit, JOB_MEASURE_USEC);
 	return job;
+}
+
+int job_run(const struct agentd *agentd, const struct volume_job *order, int stream,
+	    struct failure *failure)
+{
+	const char *path = agentd->config->volume_socket;
+	_cleanup_close_ int fd = send_job(path, order, stream);
+	_cleanup_(volume_step_freep) struct volume_step *step = NULL;
+	char message[VOLUME_MESSAGE_MAX];
+	ssize_t n = 0;
+
+	if (fd < 0)
+		return failure_set(failure, FAILURE_FAILED, NEXT_SOCKET,
+				   "cannot reach ployz-volume at %s: %s", path, strerror(-fd));
+	if (poll(&(struct pollfd){ fd, POLLIN, 0 }, 1, JOB_INSTANT_USEC / 1000) > 0)
+		n = recv(fd, message, sizeof(message), 0);
+	if (n <= 0 || codec_parse(&volume_step_schema, message, (size_t)n, CODEC_LENIENT,
+				  (void **)&step, NULL) < 0)
+		return failure_set(failure, FAILURE_FAILED, NEXT_JOURNAL,
+				   "ployz-volume has given no result in time");
+	if (step->state != VOLUME_STEP_DONE)
+		return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
+				   step->reason ?: "no reason given");
+	return 0;
 }
 
 void job_forget_bases(struct agentd *agentd, const char *name)

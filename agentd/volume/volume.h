@@ -267,6 +267,7 @@ char **volumes_required(const struct service *service, char *const *created);
 /* --- job.c: the client of ployz-volume */
 #define JOB_BRIEF_USEC (30 * 1000000ull)	/* timeout for JOB_CHECK and JOB_FORGET */
 #define JOB_MEASURE_USEC (10 * 60 * 1000000ull) /* timeout for JOB_MEASURE */
+#define JOB_INSTANT_USEC (3 * 1000000ull)	/* timeout for JOB_SOCKETS and JOB_OWNERS */
 /* `step` is borrowed. A failed step has a reason. After a final step, the job has been freed. */
 typedef void (*job_fn)(const struct volume_step *step, void *userdata);
 struct job;
@@ -279,6 +280,10 @@ struct job *job_start(struct agentd *agentd, const struct volume_job *order, int
  * space of old data. */
 void job_forget_bases(struct agentd *agentd, const char *name);
 /* Ends the job without a final step. Accepts NULL. */
+/* Does a job that takes no time, and blocks for at most JOB_INSTANT_USEC. `stream` is borrowed.
+ * Returns 0 or a negative errno. */
+int job_run(const struct agentd *agentd, const struct volume_job *order, int stream,
+	    struct failure *failure);
 void job_cancel(struct job *job);
 
 /* --- ownership.c: sets the owner and mode of volumes */

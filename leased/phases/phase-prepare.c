@@ -194,7 +194,8 @@ static const struct slot *unchanged_slot(const struct rollout *r, const struct p
 	if (c->action != SLOT_REPLACE || !old || !c->old_runs || old->restart_pending ||
 	    relocation_restarts(r->request->relocation, c->service->name) ||
 	    plan_replaces_with(plan, r->base, c->service) || moves_concern(r, c->service) ||
-	    !streq(old->hash, c->hash) || !streq(old->machine, c->slot->machine))
+	    plan_changes_owners(plan, c->service->name) || !streq(old->hash, c->hash) ||
+	    !streq(old->machine, c->slot->machine))
 		return NULL;
 	return old;
 }

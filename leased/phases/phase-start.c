@@ -79,6 +79,29 @@ static bool has_room(const struct map *creating, const struct candidate *c)
 	       (uintptr_t)map_get(creating, c->slot->machine) < CREATING_MAX;
 }
 
+/* Adds a possible cause to the failure of a process that has run: a route that it cannot call yet.
+ * A service that the route's service depends on cannot be such a caller. */
+static void name_closed_route(struct rollout *r, const struct candidate *c)
+{
+	const struct plan_route *route = c->ran && !rollout_redeploys(r)
+						 ? plan_closed_route(r->plan, c->service->name)
+						 : NULL;
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!route || !r->failure.hint || c->service->after_commit)
+		return;
+	ordering_add_dependencies(r, manifest_service(r->manifest, route->service), &needed);
+	if (map_get(&needed, c->service->name))
+		return;
+	hint = r->failure.hint;
+	r->failure.hint = xasprintf(
+		"route %s answers only after the commit, so if service %s calls it when it starts, "
+		"give that service `after_commit: true` (in a Compose file, under `x-ployz`); "
+		"otherwise %s",
+		route->key, c->service->name, hint);
+}
+
 static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 {
 	_cleanup_(map_clear_borrowed) struct map creating = MAP_INIT;
@@ -99,7 +122,10 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 			all = false;
 			continue;
 		}
-		result = failover_blame(r, c, candidate_poll(r, c));
+		result = candidate_poll(r, c);
+		if (result == PHASE_FAILED)
+			name_closed_route(r, c);
+		result = failover_blame(r, c, result);
 		result = healing_judge(r, c, result);
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;

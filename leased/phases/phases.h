@@ -68,9 +68,10 @@ PHASE(phase_claim);
 PHASE(phase_prepare);
 PHASE(phase_names);
 
-/* --- phase-volumes.c, phase-provide.c: record and create new volumes */
+/* --- phase-volumes.c, phase-provide.c, phase-fill.c: record, create and fill new volumes */
 PHASE(phase_volumes);
 PHASE(phase_provide);
+PHASE(phase_fill);
 
 /* --- volume-records.c: the removal, adoption or import of a volume */
 PHASE(phase_survey);

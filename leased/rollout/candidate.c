@@ -5,6 +5,7 @@
  * restarted. */
 #include "leased/rollout/rollout.h"
 
+#include "leased/rollout/filling.h"
 #include "leased/rollout/restoring.h"
 #include "lib/model/rules/hostname.h"
 #include "lib/model/rules/mounts.h"
@@ -12,6 +13,9 @@
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
+/* How long the successor of a worker waits for its exit, and how long while requests are held. */
+#define LAST_TASK_USEC (10 * 1000000ull)
+#define PAUSED_LAST_TASK_USEC 1000000ull
 #define NEXT_DEADLINE                                                                           \
 	"if it needs more time, raise `ready.start_period` (in a Compose file, `start_period` " \
 	"under `healthcheck`); otherwise " NEXT_SERVICE
@@ -80,6 +84,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		secrets_of(r, c->service, c->slot->machine, &n_secrets);
 	_cleanup_(strv_freep) char **unmounted = service_unmounted(c->service, c->seen);
 	_cleanup_free_ char *hostname = choose_hostname(r, c, unmounted != NULL);
+	_cleanup_(strv_freep) char **filled = filling_volumes(r, c);
 	struct service service = *c->service;
 	struct ready ready;
 	struct agent_start request = {
@@ -100,6 +105,8 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.expected = c->expected,
 		.may_fail = run_may_fail(r, c),
 		.finished = c->slot->finished,
+		.filled = filled,
+		.report_listening = ordering_awaits_listening(r, c),
 	};
 
 	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))
@@ -290,6 +297,10 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		break;
 	}
 	c->state = CANDIDATE_STARTING;
+	if (!answer->listens)
+		c->listens_usec = 0;
+	else if (!c->listens_usec)
+		c->listens_usec = r->now_usec;
 	if ((uint64_t)answer->engine_silent_ms >= AGENT_USEC / 1000)
 		return wait_for_engine(r, c, answer->engine_silent_ms);
 	if (answers_take_miss(r, c, answer->miss) == PHASE_FAILED)
@@ -338,9 +349,10 @@ static void enter_starting(struct rollout *r, struct candidate *c)
 	const struct candidate *unready = ordering_find_unready(r, c);
 
 	if (unready)
-		rollout_note(
-			r, "starting service %s, although service %s is not ready after %llu s",
-			c->service->name, unready->service->name, READY_STARTED_USEC / 1000000);
+		rollout_note(r,
+			     "starting service %s, although service %s is not ready after %llu s",
+			     c->service->name, unready->service->name,
+			     MIN2(r->now_usec - unready->ran_usec, READY_STARTED_USEC) / 1000000);
 	rpc_clear(&c->rpc);
 	c->state = CANDIDATE_STARTING;
 	ask_start(r, c);
@@ -352,6 +364,13 @@ static void enter_stopping(struct rollout *r, struct candidate *c)
 	c->state = CANDIDATE_STOPPING;
 	c->old_usec = r->now_usec;
 	candidate_ask_old(r, c, SUBJECT_AGENT_STOP);
+}
+
+static bool has_waited_for_task(const struct rollout *r, const struct candidate *c)
+{
+	const uint64_t usec = ordering_holds_requests(r) ? PAUSED_LAST_TASK_USEC : LAST_TASK_USEC;
+
+	return candidate_signals_first(c) && r->now_usec - c->old_usec >= usec;
 }
 
 static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
@@ -371,6 +390,11 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 				c->state = CANDIDATE_STOPPED;
 			else if (!rollout_is_stopped(r, "candidate"))
 				enter_starting(r, c);
+			return PHASE_WAIT;
+		}
+		if (has_waited_for_task(r, c) && !rollout_is_stopped(r, "candidate")) {
+			rollout_note(r, "%s finishes its task beside its successor", c->slot->old);
+			enter_starting(r, c);
 			return PHASE_WAIT;
 		}
 		if (wait_for_old(r, c, limit, "stopped") == PHASE_FAILED)
@@ -440,6 +464,12 @@ static void begin(struct rollout *r, struct candidate *c)
 		c->drained_usec = c->old_usec = r->now_usec;
 		rollout_slot(r, c, PROGRESS_STOPPING, "the old instance is stopped first");
 		candidate_ask_old(r, c, SUBJECT_AGENT_DRAIN);
+	} else if (candidate_signals_first(c)) {
+		c->old_stopped = true;
+		c->drained_usec = r->now_usec;
+		rollout_slot(r, c, PROGRESS_STOPPING,
+			     "the old instance gets its stop signal first");
+		enter_stopping(r, c);
 	} else {
 		enter_starting(r, c);
 	}

@@ -45,7 +45,8 @@ static void list_old(const struct listing *listing, const struct candidate *c)
 	bool stopped = listing->planned || c->state >= CANDIDATE_STOPPING;
 	struct effect *effect;
 
-	if (listing->planned ? !candidate_stops_first(c) : !c->old_stopped)
+	if (listing->planned ? !candidate_stops_first(c) && !candidate_signals_first(c)
+			     : !c->old_stopped)
 		return;
 	/* An instance that had already ended was not interrupted. */
 	if (!listing->planned && !c->old_runs && c->resumption == EFFECT_FAILED)

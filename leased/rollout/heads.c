@@ -104,7 +104,8 @@ static void add_slot(const struct rollout *rollout, struct head_service *service
 	slot->deploy = xstrdup(kept && kept->deploy ? kept->deploy : rollout->request->deploy);
 	slot->hash = xstrdup(candidate->hash ? candidate->hash : kept ? kept->hash : NULL);
 	slot->restart_pending =
-		kept && (kept->restart_pending || is_follower(rollout, candidate->slot));
+		(kept && kept->restart_pending) ||
+		((kept || candidate->slot->finished) && is_follower(rollout, candidate->slot));
 	if (!service->digest)
 		service->digest = xstrdup(candidate->digest);
 }

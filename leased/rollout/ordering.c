@@ -6,6 +6,9 @@
 
 #include "lib/model/rules/mounts.h"
 
+/* A dependency that listens for this long without becoming ready may be waiting for its peers. */
+#define LISTENING_USEC (2 * 1000000ULL)
+
 /* Whether a quiet candidate would write to the data of an older version that has yet to stop. */
 static bool shares_data(const struct rollout *r, const struct candidate *c)
 {
@@ -59,6 +62,21 @@ static void find_waiters(const struct rollout *r, struct run *run)
 		if (c->service && candidate_is_new(c) && has_same_image(c, run->where) &&
 		    !map_get(&needed, c->service->name) &&
 		    (c->service == run->where->service || !reruns_need(r, c)))
+			map_put(&run->waiters, c->service->name, run);
+	}
+}
+
+/* A worker keeps running if any command fails, unless that command needs its new version. Each
+ * addition is checked against the earlier ones, so that the waits form no cycle. */
+static void add_waiting_workers(const struct rollout *r, struct run *run)
+{
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+
+	ordering_add_dependencies(r, run->where->service, &needed);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (candidate_signals_first(c) && !map_get(&needed, c->service->name))
 			map_put(&run->waiters, c->service->name, run);
 	}
 }
@@ -150,6 +168,8 @@ void ordering_prepare(struct rollout *r)
 	}
 	for (size_t i = 0; i < r->n_runs; i++)
 		find_waiters(r, r->runs[i]);
+	for (size_t i = 0; i < r->n_runs; i++)
+		add_waiting_workers(r, r->runs[i]);
 	find_late(r);
 	find_slow(r);
 }
@@ -157,6 +177,50 @@ void ordering_prepare(struct rollout *r)
 static bool has_run(const struct rollout *r, const struct candidate *c, uint64_t usec)
 {
 	return c->ran && r->now_usec - c->ran_usec >= usec;
+}
+
+/* Whether the two may be members of one cluster, which are healthy only together. A command that
+ * runs once is not started early, because it would get no second attempt. */
+static bool may_be_members(const struct candidate *c, const struct candidate *dependency)
+{
+	const struct ready *ready = c->service->ready;
+
+	return ready && !c->service->once && !c->service->pre_deploy &&
+	       (ready->exec || (ready->restart && has_same_image(c, dependency)));
+}
+
+static bool has_waited_for_start(const struct rollout *r, const struct candidate *c,
+				 const struct candidate *dependency)
+{
+	if (!strv_contains(c->service->depends_on_start, dependency->service->name))
+		return false;
+	return has_run(r, dependency, READY_STARTED_USEC) ||
+	       (dependency->listens_usec && may_be_members(c, dependency) &&
+		r->now_usec - dependency->listens_usec >= LISTENING_USEC);
+}
+
+bool ordering_awaits_listening(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; c->ran && i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (candidate_is_new(other) && !other->started &&
+		    strv_contains(other->service->depends_on_start, c->service->name) &&
+		    may_be_members(other, c))
+			return true;
+	}
+	return false;
+}
+
+bool ordering_holds_requests(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (ordering_pauses(c) && c->old_stopped && c->service->n_routes)
+			return true;
+	}
+	return false;
 }
 
 bool ordering_may_start(const struct rollout *r, const struct candidate *c)
@@ -167,8 +231,7 @@ bool ordering_may_start(const struct rollout *r, const struct candidate *c)
 		const struct candidate *other = r->candidates[i];
 
 		if (other->state != CANDIDATE_READY && candidate_depends_on(c, other) &&
-		    !(has_run(r, other, READY_STARTED_USEC) &&
-		      strv_contains(c->service->depends_on_start, other->service->name)))
+		    !has_waited_for_start(r, c, other))
 			return false;
 	}
 	return true;

@@ -87,6 +87,9 @@ int admission_check(enum subject_id subject, struct deploy_request *request,
 void ordering_prepare(struct rollout *rollout);
 /* Whether the dependencies of the candidate's service let it start. */
 bool ordering_may_start(const struct rollout *rollout, const struct candidate *candidate);
+/* Whether another candidate may start once this one listens. */
+bool ordering_awaits_listening(const struct rollout *rollout, const struct candidate *candidate);
+bool ordering_holds_requests(const struct rollout *rollout); /* a service with a route has paused */
 /* Whether a pre_deploy command has yet to succeed before the candidate starts. */
 bool ordering_awaits_run(const struct rollout *rollout, const struct candidate *candidate);
 /* Returns a dependency that is not ready, or NULL. */
@@ -282,6 +285,7 @@ void candidate_ask_old(struct rollout *rollout, struct candidate *candidate,
 
 /* Whether the old instance is stopped before the candidate starts. */
 bool candidate_stops_first(const struct candidate *candidate);
+bool candidate_signals_first(const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);
 /* Returns how long the candidate may take to become ready after it is started, in µs. */
 uint64_t candidate_ready_usec(const struct candidate *candidate);

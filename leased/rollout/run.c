@@ -2,6 +2,7 @@
  * are ready and before its candidates start. */
 #include "leased/rollout/rollout.h"
 
+#include "leased/rollout/filling.h"
 #include "lib/model/rules/restore-placement.h"
 
 #define SHORT_RUN_USEC (10 * 1000000ULL)
@@ -52,6 +53,7 @@ static void ask(struct rollout *r, struct run *run)
 	size_t n_secrets;
 	_cleanup_free_ struct sealed *secrets =
 		secrets_of(r, c->service, c->slot->machine, &n_secrets);
+	_cleanup_(strv_freep) char **filled = filling_volumes(r, c);
 	struct agent_run request = {
 		.service = (struct service *)c->service,
 		.volumes = volumes,
@@ -62,6 +64,7 @@ static void ask(struct rollout *r, struct run *run)
 		.n_secrets = n_secrets,
 		.digest = c->digest,
 		.new_paths = c->slot->new_paths,
+		.filled = filled,
 	};
 
 	rollout_command(r, &request.command);

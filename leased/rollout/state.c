@@ -10,6 +10,12 @@ bool candidate_stops_first(const struct candidate *c)
 	       c->slot->update == UPDATE_STOP_FIRST && c->slot->old;
 }
 
+bool candidate_signals_first(const struct candidate *c)
+{
+	return c->action == SLOT_REPLACE && c->slot->signal_first && c->slot->old &&
+	       !candidate_stops_first(c);
+}
+
 const char *candidate_old_machine(const struct candidate *c)
 {
 	return c->slot->from ? c->slot->from : c->slot->machine;

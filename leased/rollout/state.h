@@ -152,6 +152,7 @@ enum phase {
 	PHASE_NAMES,	/* find the host names of the slots with data */
 	PHASE_VOLUMES,	/* record the machines of the new volumes */
 	PHASE_PROVIDE,	/* create the volumes that have the driver btrfs */
+	PHASE_FILL,	/* copy the files of the images into new volumes that services share */
 	PHASE_AWAIT,	/* wait for the replaced instances that use a volume which moves */
 	PHASE_BASELINE, /* find the ports on which the old instances answer */
 	PHASE_COPY,	/* send the volumes while their services run */
@@ -255,11 +256,13 @@ struct candidate {
 	struct crashes crashes;
 	bool slow;		      /* it may take long to stop, and no site needs it */
 	struct port_checks *expected; /* as in struct agent_start */
-	bool failed;	     /* it has finished with a failure, which the rollout accepts */
-	char *shown_miss;    /* the last failure of its probe that was reported, or NULL */
-	uint64_t shown_usec; /* when that was */
-	uint64_t error_usec; /* since when its page has had status 500; 0: it has not */
-	bool error_page;     /* it has that status now, even if that is excused */
+	bool failed;	       /* it has finished with a failure, which the rollout accepts */
+	char *shown_miss;      /* the last failure of its probe that was reported, or NULL */
+	uint64_t shown_usec;   /* when that was */
+	uint64_t error_usec;   /* since when its page has had status 500; 0: it has not */
+	bool error_page;       /* it has that status now, even if that is excused */
+	uint64_t listens_usec; /* since when it listens without being ready; 0: it does not */
+	bool filled;	       /* a container of its image has been requested to fill its volumes */
 };
 /* State of a service's pre_deploy command. */
 enum run_state { RUN_WAITING, RUN_STARTED, RUN_DONE };

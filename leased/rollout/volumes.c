@@ -18,7 +18,7 @@ static enum volume_use use_by(const struct rollout *r, const struct candidate *c
 
 	if (c->ran || (run_sent && run->exited))
 		return VOLUME_MOUNTED;
-	return c->started || run_sent ? VOLUME_REQUESTED : VOLUME_PLANNED;
+	return c->started || c->filled || run_sent ? VOLUME_REQUESTED : VOLUME_PLANNED;
 }
 
 enum volume_use volumes_use(const struct rollout *r, const char *volume, const char *machine)

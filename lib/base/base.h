@@ -8,6 +8,7 @@
  *   map         strings to pointers
  *   feature     the features that this version supports
  *   file        small files read and written whole
+ *   owners      the owners of files, for a privileged program to apply
  *   program     the start of another program, and its output
  *   address     IPv4 or IPv6 address and port
  *   netlink     requests to the kernel

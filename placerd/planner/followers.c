@@ -103,3 +103,62 @@ void followers_reconnect(struct planning *planning)
 		}
 	}
 }
+
+/* --- `after_commit` */
+
+/* Returns whether the service has a new instance, which then counts as finished until its restart.
+ */
+static bool postpone(struct planning *planning, const struct service *service, const char *why)
+{
+	struct plan *plan = planning->plan;
+	bool is_new = false;
+
+	for (size_t i = 0; !service->schedule && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		char *reason = NULL;
+
+		if (!streq(row->service, service->name) || row->finished ||
+		    (row->action != SLOT_START && row->action != SLOT_REPLACE))
+			continue;
+		reason = xasprintf("%s; it starts after the commit, %s", row->why, why);
+		free(row->why);
+		row->why = reason;
+		row->finished = is_new = true;
+		add(plan, service->name, true);
+	}
+	return is_new;
+}
+
+static void postpone_dependents(struct planning *planning, const char *name)
+{
+	_cleanup_free_ char *why = xasprintf("with service %s", name);
+
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct service *service = planning->placings[i].service;
+
+		if (strv_contains(service->depends_on, name) && postpone(planning, service, why))
+			postpone_dependents(planning, service->name);
+	}
+}
+
+/* The restart after the commit must start the processes, also if two of them have routes. */
+void followers_await_routes(struct planning *planning)
+{
+	const struct relocation *relocation = planning->input->relocation;
+
+	for (size_t i = 0; !planning->plan->n_refusals && i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+		const struct service *service = placing->service;
+		const struct plan_route *route =
+			service->after_commit ? plan_closed_route(planning->plan, service->name)
+					      : NULL;
+		_cleanup_free_ char *why = NULL;
+
+		if (!route || (relocation_restarts(relocation, service->name) &&
+			       followers_are_pending(placing)))
+			continue;
+		why = xasprintf("when route %s answers", route->key);
+		if (postpone(planning, service, why))
+			postpone_dependents(planning, service->name);
+	}
+}

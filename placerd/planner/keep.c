@@ -107,7 +107,8 @@ void find_change(const struct placing *placing, const struct host *host, const s
 	const char *image = seen->image ? seen->image : before ? before->image : NULL;
 	const char *wanted = digest && !build_has(&placing->build, running) ? digest : running;
 	_cleanup_free_ char *differs = NULL;
-	bool same = has_hash(placing, slot, service, wanted);
+	bool same = has_hash(placing, slot, service, wanted) &&
+		    !plan_changes_owners(placing->planning->plan, service->name);
 
 	*ret = (struct change){ .digest = digest };
 	if (same && digest)

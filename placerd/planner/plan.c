@@ -372,6 +372,7 @@ static struct plan *make(const struct plan_input *input)
 	plan->revision = input->head ? input->head->revision : 0;
 	plan->hash = manifest_whole_hash(input->manifest);
 	plan->continuity = features_none_lacks(input, FEATURE_CONTINUITY);
+	plan->alike = features_none_lacks(input, FEATURE_ALIKE);
 	planning.same_manifest = is_committed(input, plan->hash);
 	planning.wanted->ns = xstrdup(plan->ns);
 	for (size_t i = 0; i < input->manifest->n_services; i++)
@@ -392,6 +393,7 @@ static struct plan *make(const struct plan_input *input)
 	volumes_plan(&planning);
 	emptied_warn(&planning);
 	routes_plan(&planning);
+	followers_await_routes(&planning);
 	ports_plan(&planning);
 	find_changes(&planning);
 	renewal_snapshots(&planning);

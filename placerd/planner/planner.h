@@ -368,6 +368,8 @@ bool followers_defer(const struct placing *placing, const struct instance *seen)
 bool followers_are_pending(const struct placing *placing);
 /* Adds the dependents of abandoned instances. Call it after placing all slots. */
 void followers_reconnect(struct planning *planning);
+/* Postpones the start of each service with `after_commit` while a route is closed. */
+void followers_await_routes(struct planning *planning);
 
 /* --- jobs.c */
 

@@ -1,6 +1,8 @@
 /* Adds the row of one slot to the plan: kept, replaced on its machine, or started (pure decision).
  */
 #include "placerd/planner/choose.h"
+#include "placerd/planner/hazards.h"
+#include "placerd/planner/overlap.h"
 #include "placerd/planner/reruns.h"
 #include "placerd/planner/relocation.h"
 
@@ -34,6 +36,34 @@ static bool inherits(const struct service *service, const struct instance *seen)
 	return false;
 }
 
+/* A heal and a failover start the new instance whatever has become of the old one. */
+static void apply_overlap(const struct placing *placing, struct plan_slot *row,
+			  const struct instance *seen)
+{
+	const struct plan_input *input = placing->planning->input;
+	const struct service *service = placing->service;
+	_cleanup_(strv_freep) char **unmounted = NULL;
+	struct overlap_choice choice;
+
+	if (service->update != UPDATE_DEFAULT || row->update == UPDATE_STOP_FIRST || !seen ||
+	    !instance_runs(seen) || seen->finished || input->failover ||
+	    (input->relocation && input->relocation->heal))
+		return;
+	unmounted = service_unmounted(service, hazards_image(placing, row));
+	choice = overlap_choose(&(const struct overlap_facts){
+		.policy = (enum overlap_policy)service->overlap,
+		.sockets = (enum instance_sockets)seen->sockets,
+		.has_unmounted_volume = unmounted != NULL,
+	});
+	if (!choice.why)
+		return;
+	free(row->why_update);
+	row->why_update = xstrdup(choice.why);
+	row->signal_first = choice.order == ORDER_SIGNAL_FIRST;
+	if (choice.order == ORDER_STOP_FIRST)
+		row->update = UPDATE_STOP_FIRST;
+}
+
 /* `seen` is the old instance if it is on the row's machine, and otherwise NULL. */
 static void set_update(struct placing *placing, struct plan_slot *row, const struct instance *seen)
 {
@@ -44,6 +74,7 @@ static void set_update(struct placing *placing, struct plan_slot *row, const str
 	}
 	row->update = (int)placing->update;
 	row->why_update = xstrdup(placing->why_update);
+	apply_overlap(placing, row, seen);
 }
 
 static struct plan_slot *keep(struct placing *placing, struct host *host, const struct slot *slot,

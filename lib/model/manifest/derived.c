@@ -16,6 +16,11 @@ const struct derivable_key derivable_keys[] = {
 	{ "compose_networks", FEATURE_ALIKE, "aliases" },
 	{ "follow_addresses", FEATURE_CONTINUITY, "depends_on" },
 	{ "check_ports", FEATURE_CONTINUITY, "ports" },
+	{ "ready.any_port", FEATURE_ALIKE, "ready" },
+	{ "routes.http.timeout", FEATURE_ALIKE, "routes" },
+	{ "overlap", FEATURE_ALIKE, "routes" },
+	{ "file_owners", FEATURE_ALIKE, "files" },
+	{ "remembered", FEATURE_ALIKE, "mounts" },
 	{ NULL, FEATURE_NONE, NULL },
 };
 

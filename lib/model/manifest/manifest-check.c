@@ -199,7 +199,8 @@ static void check_publish(struct check *c, const struct service *s)
 		if (p->address && !address_valid(p->address))
 			refuse(c, AT(s, "publish[%zu].address", i),
 			       "'%s' is not an IP address in canonical form", p->address);
-		claim_host_port(c, p, protocol, AT(s, "publish[%zu].host_port", i));
+		if (!publish_is_twin(s, p))
+			claim_host_port(c, p, protocol, AT(s, "publish[%zu].host_port", i));
 	}
 }
 

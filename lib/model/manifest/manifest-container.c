@@ -6,6 +6,7 @@
 #include "lib/base/address.h"
 #include "lib/base/str.h"
 #include "lib/model/manifest/cdi.h"
+#include "lib/model/manifest/file-owners.h"
 #include "lib/model/manifest/path.h"
 #include "lib/model/manifest/targets.h"
 
@@ -118,8 +119,26 @@ static bool image_valid(const char *image)
 	       !image[strspn(image, IMAGE_BYTES)];
 }
 
+static void check_file_owners(struct check *c, const struct service *s)
+{
+	for (size_t i = 0; i < s->file_owners.count; i++) {
+		const struct pair *entry = &s->file_owners.items[i];
+		struct file_owner owner;
+
+		if (!settings_get(&s->files, entry->key))
+			refuse(c, AT(s, "file_owners.%s", entry->key),
+			       "is not a path of the service's `files`");
+		else if (file_owner_parse(entry->value, &owner) < 0)
+			refuse(c, AT(s, "file_owners.%s", entry->key),
+			       "must be uid:gid or uid:gid:mode, such as \"999:999:0400\", not "
+			       "'%s'",
+			       entry->value);
+	}
+}
+
 static void check_texts(struct check *c, const struct service *s)
 {
+	check_file_owners(c, s);
 	for (size_t i = 0; i < s->env.count; i++)
 		if (!*s->env.items[i].key || strchr(s->env.items[i].key, '='))
 			refuse(c, AT(s, "env.%s", s->env.items[i].key),

@@ -56,6 +56,19 @@ static void add_device_feature(const struct service *service, struct pairs *need
 	}
 }
 
+static void add_publish_features(const struct service *service, struct pairs *needs)
+{
+	for (size_t i = 0; i < service->n_publish; i++) {
+		_cleanup_free_ char *path = NULL;
+
+		if (!publish_is_twin(service, &service->publish[i]) ||
+		    pairs_get(needs, feature_name(FEATURE_ALIKE)))
+			continue;
+		path = xasprintf("services.%s.publish[%zu]", service->name, i);
+		pairs_add(needs, feature_name(FEATURE_ALIKE), path);
+	}
+}
+
 void manifest_features(const struct manifest *manifest, struct pairs *needs)
 {
 	codec_features(&manifest_schema, manifest, needs);
@@ -63,6 +76,7 @@ void manifest_features(const struct manifest *manifest, struct pairs *needs)
 		const struct service *service = &manifest->services[i];
 
 		add_device_feature(service, needs);
+		add_publish_features(service, needs);
 		for (size_t j = 0; j < service->n_routes; j++) {
 			const struct http_route *http = service->routes[j].http;
 			_cleanup_free_ char *path = NULL;

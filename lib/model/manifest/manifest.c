@@ -16,10 +16,12 @@
 #define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
 #define FOR_HEALTH .flags = CODEC_OMIT, .feature = FEATURE_HEALTH
 #define FOR_CONTINUITY .flags = CODEC_OMIT, .feature = FEATURE_CONTINUITY
+#define FOR_ALIKE .flags = CODEC_OMIT, .feature = FEATURE_ALIKE
 #define UNKNOWN_OF(name) .unknown = offsetof(struct name, unknown)
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
+static const char *const overlap_policy_names[] = { "always", "stateless", "http", NULL };
 static const char *const restart_policy_names[] = { "unless-stopped", "always", "on-failure", "no",
 						    NULL };
 const char *const pull_policy_names[] = { "missing", "always", "never", NULL };
@@ -284,6 +286,8 @@ static const struct codec_field ready_fields[] = {
 	      .max = READY_PERIOD_MAX_USEC),
 	FIELD(struct ready, restart_hung, CODEC_BOOL, FOR_CONTINUITY),
 	FIELD(struct ready, strict, CODEC_BOOL, FOR_CONTINUITY),
+	FIELD(struct ready, any_port, CODEC_BOOL, FOR_ALIKE,
+	      .note = "the default probe accepts any of the service's TCP ports"),
 	FIELD_END,
 };
 static const struct codec_schema ready_schema = SCHEMA(ready);
@@ -427,6 +431,14 @@ static const struct codec_field service_fields[] = {
 	FIELD_KEY(struct service, expose, "check_ports", CODEC_STRV, FOR_CONTINUITY),
 	FIELD(struct service, movable, CODEC_BOOL, .flags = CODEC_OMIT, .feature = FEATURE_HEALING,
 	      .note = "heal and rebalance may move it, although it is bound to its machine"),
+	FIELD(struct service, overlap, CODEC_ENUM, FOR_ALIKE, .names = overlap_policy_names,
+	      .note = "when an old instance runs until its successor is ready; absent: always"),
+	FIELD(struct service, after_commit, CODEC_BOOL, FOR_ALIKE,
+	      .note = "its process is started only when the namespace's routes answer"),
+	FIELD(struct service, file_owners, CODEC_PAIRS, .feature = FEATURE_ALIKE,
+	      .note = "UID:GID or UID:GID:MODE for a path of `files`"),
+	FIELD(struct service, remembered, CODEC_PAIRS, .feature = FEATURE_ALIKE,
+	      .note = "what the next translation of the Compose project compares; no effect"),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -598,6 +610,22 @@ const struct port *service_port(const struct service *service, const char *name)
 	return NULL;
 }
 
+bool publish_is_twin(const struct service *service, const struct publish *publish)
+{
+	bool has_ipv4 = false;
+
+	for (size_t i = 0; streq(publish->address, "::") && i < service->n_publish; i++) {
+		const struct publish *other = &service->publish[i];
+
+		if (other->host_port != publish->host_port || !streq(other->port, publish->port))
+			continue;
+		if (other < publish && streq(other->address, "::"))
+			return false;
+		has_ipv4 |= streq(other->address, "0.0.0.0");
+	}
+	return has_ipv4;
+}
+
 int owner_parse(const char *owner, int64_t *ret_uid, int64_t *ret_gid)
 {
 	size_t length = strcspn(owner, ":");
@@ -709,6 +737,7 @@ static char *const not_the_container[] = {
 	"replace_with", "depends_on_start", "create_paths",
 	"traffic",	"follow_addresses", "check_ports",
 	"movable",	"compose_project",  "compose_networks",
+	"overlap",	"after_commit",	    "remembered",
 	NULL,
 };
 
@@ -723,6 +752,7 @@ char *service_hash(const struct service *service, const char *digest)
 		"interval",	    "timeout",	     "retries",	       "start_period",
 		"restart",	    "fail_fast",     "check_interval", "check_retries",
 		"check_from_image", "restart_after", "restart_hung",   "strict",
+		"any_port",
 	};
 	_cleanup_json_ json_t *json = codec_encode(&service_schema, service);
 	struct ready ready;
@@ -730,6 +760,8 @@ char *service_hash(const struct service *service, const char *digest)
 
 	for (size_t i = 0; not_the_container[i]; i++)
 		json_object_del(json, not_the_container[i]);
+	/* A derived key cannot count here; plan_changes_owners() replaces the instances. */
+	json_object_del(json, "file_owners");
 	if (service->schedule)
 		json_object_set_new_nocheck(json, "schedule", json_true());
 	if (digest)

@@ -88,6 +88,7 @@ struct ready { /* at most one of http, tcp, exec, running, image is set */
 	bool restart;	       /* restart a process that fails before it was ever ready */
 	bool fail_fast; /* a deploy may give up such a process early while old instances are stopped
 			 */
+	bool any_port;	/* the default probe also accepts the service's other TCP ports */
 	/* These apply once the instance has been ready. */
 	uint64_t check_interval; /* µs between probes; 0: five times `interval` */
 	int64_t check_retries;	 /* consecutive failed probes that make it unready; 0: two */
@@ -98,6 +99,12 @@ struct ready { /* at most one of http, tcp, exec, running, image is set */
 };
 
 enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };
+/* When the old instance of a service without `update` runs until its successor is ready. */
+enum overlap_policy {
+	OVERLAP_ALWAYS,
+	OVERLAP_STATELESS, /* if it listens, and has neither peers nor an unmounted VOLUME */
+	OVERLAP_HTTP,	   /* if it answers HTTP, which suffices for OVERLAP_STATELESS too */
+};
 enum restart_policy { RESTART_UNLESS_STOPPED, RESTART_ALWAYS, RESTART_ON_FAILURE, RESTART_NO };
 enum pull_policy { PULL_MISSING, PULL_ALWAYS, PULL_NEVER };
 enum network_access {
@@ -215,6 +222,10 @@ struct service {
 	char **follow_addresses;       /* like `replace_with`, but only if an address changes */
 	char **expose;		       /* TCP ports, in decimal, that only other services use */
 	bool movable;		       /* see service_stays_bound() */
+	int overlap;		       /* enum overlap_policy */
+	bool after_commit;	       /* its process needs the namespace's routes when it starts */
+	struct pairs file_owners;      /* see file-owners.h */
+	struct pairs remembered; /* what the translator of Compose files needs the next time */
 	json_t *unknown;
 };
 
@@ -300,6 +311,8 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 const struct service *manifest_service(const struct manifest *manifest, const char *name);
 const struct volume *manifest_volume(const struct manifest *manifest, const char *name);
 const struct port *service_port(const struct service *service, const char *name);
+/* Whether the entry adds `::` to one of the service that has the same ports on 0.0.0.0. */
+bool publish_is_twin(const struct service *service, const struct publish *publish);
 bool service_mounts(const struct service *service, const char *volume);
 /* Whether the service mounts exactly this host path. */
 bool service_binds(const struct service *service, const char *path);

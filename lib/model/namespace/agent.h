@@ -151,6 +151,8 @@ struct agent_start {
 	struct port_checks *expected; /* it is not ready before it passes these; may be NULL */
 	bool may_fail;		      /* any exit code finishes it */
 	bool finished;		      /* as in struct plan_slot */
+	char **filled;	       /* those of `new_volumes` that have got the files of the images */
+	bool report_listening; /* the answers get `listens` */
 };
 /* The end of a container's output. It is never stored. */
 struct excerpt {
@@ -174,6 +176,7 @@ struct agent_instance {		   /* answer to start, drain, stop, resume and remove *
 	struct excerpt *crash;	  /* from the last exit during its own deploy, or NULL */
 	struct probe_miss *miss;  /* NULL once it has been ready */
 	int64_t engine_silent_ms; /* how long the engine has left a ping unanswered */
+	bool listens;		  /* it is starting, and already listens on a port */
 };
 struct agent_ref { /* request for drain, stop, resume and remove */
 	struct agent_command command;
@@ -196,6 +199,8 @@ struct agent_run {
 	size_t n_secrets;
 	char *digest;
 	char **new_paths;
+	char **filled;	  /* as in struct agent_start */
+	bool create_only; /* the container only fills its new volumes, and is not started */
 };
 enum ran_state { RAN_RUNNING, RAN_DONE, RAN_FAILED };
 extern const char *const ran_state_names[];
@@ -213,6 +218,7 @@ struct agent_list {
 	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
 	char *images_of; /* the namespace whose ids `images` has; NULL: `focus` */
 	char **image_namespaces; /* in place of `images_of`: one for each of `images` */
+	char **sockets_of;	 /* the services of `images_of` whose instances get `sockets` */
 };
 /* agentd.probe: the final check before the commit. agentd inspects each instance again. */
 struct agent_probe {

@@ -54,6 +54,9 @@ bool instance_holds_address(const struct instance *instance)
 	return instance->address && instance->state != INSTANCE_GONE;
 }
 
+static const char *const sockets_names[] = {
+	"unknown", "none", "requests", "peers", "other", NULL
+};
 static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, id, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the container's name"),
@@ -106,6 +109,8 @@ static const struct codec_field instance_fields[] = {
 	      .note = "volumes that it can write to; not stored"),
 	FIELD(struct instance, image_data, CODEC_PAIRS,
 	      .note = "name of the data in each written VOLUME of its image; not stored"),
+	FIELD(struct instance, sockets, CODEC_ENUM, .flags = CODEC_OMIT, .names = sockets_names,
+	      .note = "what its process listens for; not stored"),
 	FIELD(struct instance, hostname, CODEC_STRING,
 	      .note = "host name that its deploy has chosen"),
 	FIELD(struct instance, retiring, CODEC_BOOL, .flags = CODEC_OMIT,

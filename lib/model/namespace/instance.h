@@ -29,8 +29,9 @@ const char *instance_state_label(int state);
 #define INSTANCE_QUIET_USEC (5 * 60 * 1000000ull)
 
 /* The causes of a reason. They are strings, so that a program accepts those of a later version. */
-#define INSTANCE_EXITED "exit"	     /* its process has ended */
-#define INSTANCE_RESTARTED "restart" /* its process was restarted with its machine or its engine \
+#define INSTANCE_EXITED "exit" /* its process has ended */
+#define INSTANCE_RESTARTED                                                                       \
+	"restart"		     /* its process was restarted with its machine or its engine \
 				      */
 #define INSTANCE_TIMED_OUT "timeout" /* a probe got no answer in time */
 #define INSTANCE_OTHER "other"
@@ -38,6 +39,15 @@ const char *instance_state_label(int state);
 /* Why an instance is in its state. All fields are borrowed, and may be NULL. */
 struct instance_reason {
 	const char *text, *cause, *hint;
+};
+
+/* What the sockets of an instance's process show. */
+enum instance_sockets {
+	SOCKETS_UNKNOWN,
+	SOCKETS_NONE,	  /* it listens on no port that other containers can reach */
+	SOCKETS_REQUESTS, /* it answers HTTP, or has the usual port of an application server */
+	SOCKETS_PEERS,	  /* it is connected to another host on a port on which it listens too */
+	SOCKETS_OTHER,
 };
 
 struct instance {
@@ -80,6 +90,8 @@ struct instance {
 	/* The same for the unmounted VOLUMEs of its image that have data: path → name as a volume.
 	 */
 	struct pairs image_data;
+	int sockets; /* enum instance_sockets; only for the services in `sockets_of` of agentd.list
+		      */
 	/* Not encoded: identifies the text from which instances_parse() decoded the instance. */
 	uint64_t text_hash;
 };

@@ -101,6 +101,8 @@ const struct codec_schema probe_schema = {
 
 static const struct codec_field probe_request_fields[] = {
 	FIELD(struct probe_request, images, CODEC_STRV, .note = "images whose ids are requested"),
+	FIELD(struct probe_request, sockets_of, CODEC_STRV,
+	      .note = "services of `images_of` whose instances get `sockets`"),
 	FIELD(struct probe_request, focus, CODEC_NAME,
 	      .note = "the only namespace whose instances are listed in full; absent: all"),
 	FIELD(struct probe_request, images_of, CODEC_NAME,
@@ -145,6 +147,8 @@ static const struct codec_field plan_slot_fields[] = {
 		      "leave"),
 	FIELD(struct plan_slot, keeps_address, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the new instance gets the address of the old one"),
+	FIELD(struct plan_slot, signal_first, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the old instance gets its stop signal before the new one starts"),
 	FIELD(struct plan_slot, finished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the new instance counts as finished, and its process is not started"),
 	FIELD_END,
@@ -305,6 +309,8 @@ static const struct codec_field plan_fields[] = {
 	      .note = "the `derived` of the new release"),
 	FIELD(struct plan, digest, CODEC_STRING,
 	      .note = "only from ployzctl plan: the value for deploy --approved"),
+	FIELD(struct plan, alike, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machines that have answered have the feature of this name"),
 	FIELD(struct plan, continuity, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the machines that have answered have the feature of this name"),
 	FIELD_END,
@@ -444,6 +450,52 @@ const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 		/* A slot that is given up with its machine has no row. */
 		if (before && kept != before->n_slots)
 			return *name;
+	}
+	return NULL;
+}
+
+bool plan_changes_owners(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->differences.count; i++) {
+		const struct difference *d = &plan->differences.items[i];
+
+		if (d->field && str_starts(d->field, "file_owners") &&
+		    difference_is_of_service(d, service))
+			return true;
+	}
+	return false;
+}
+
+static bool serves_until_commit(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *row = &plan->slots[i];
+
+		if (streq(row->service, service) &&
+		    (row->action == SLOT_KEEP ||
+		     (row->action == SLOT_REPLACE && row->update != UPDATE_STOP_FIRST)))
+			return true;
+	}
+	return false;
+}
+
+static bool is_started(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].service, service) && plan->slots[i].action != SLOT_REMOVE)
+			return true;
+	return false;
+}
+
+const struct plan_route *plan_closed_route(const struct plan *plan, const char *caller)
+{
+	for (size_t i = 0; i < plan->n_routes; i++) {
+		const struct plan_route *route = &plan->routes[i];
+
+		if (route->service && !streq(route->service, caller) &&
+		    is_started(plan, route->service) &&
+		    (route->action == ROUTE_ADD || !serves_until_commit(plan, route->service)))
+			return route;
 	}
 	return NULL;
 }

@@ -81,6 +81,7 @@ struct probe_request {
 	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
 	char *images_of; /* as in struct agent_list */
 	char **image_namespaces; /* likewise */
+	char **sockets_of;	 /* likewise */
 };
 DEFINE_MODEL(probe_request);
 
@@ -114,6 +115,9 @@ struct plan_slot {
 	bool without_data;
 	bool keeps_address; /* replace: the new instance gets the address of the old one */
 	bool finished; /* the new instance counts as finished, and its process is not started */
+	/* replace with start-first: the old instance gets its stop signal before the new one
+	 * starts, and may finish its task beside it. */
+	bool signal_first;
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
@@ -204,6 +208,7 @@ struct plan {
 	json_t *derived; /* the values of the derived keys, or NULL */
 	char *digest;	 /* set only by `ployzctl plan`; see approval_digest() */
 	bool continuity; /* the machines that have answered have FEATURE_CONTINUITY */
+	bool alike;	 /* likewise FEATURE_ALIKE */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */
@@ -279,6 +284,12 @@ bool service_follows(const struct service *service, const char *dependency);
  * is the committed state. */
 const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			       const struct service *service);
+
+/* Whether the plan changes the service's `file_owners`, which needs new instances. */
+bool plan_changes_owners(const struct plan *plan, const char *service);
+/* Returns a route (borrowed) of a service other than `caller` that answers no request from the
+ * start of the new instances until the commit, or NULL. */
+const struct plan_route *plan_closed_route(const struct plan *plan, const char *caller);
 
 /* Whether the row's volume has no data of any revision, on any machine. */
 bool plan_volume_is_fresh(const struct plan *plan, const struct plan_volume *volume);

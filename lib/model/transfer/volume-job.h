@@ -19,6 +19,8 @@
 	"--create", "--file=-", "--format=pax", "--numeric-owner", "--sparse", "--acls", \
 		"--xattrs", "--sort=name", "--pax-option=delete=atime,delete=ctime"
 
+#define SOCKETS_HEADING "table %s %s\n" /* the pid, and the table's name in /proc/net */
+
 enum job_kind {
 	JOB_CHECK,   /* fails if rsync cannot run confined; reports the free space */
 	JOB_MEASURE, /* reports the disk space in use and the entries; fails if they cannot move */
@@ -36,6 +38,12 @@ enum job_kind {
 	JOB_DISK,
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,
+	/* The stream is a directory with a list of owners (lib/base/owners.h). With `create`, the
+	 * entries get these owners; otherwise they return to the sender. */
+	JOB_OWNERS,
+	/* Writes the socket tables of the network of each of `pids` to the stream, which is a file.
+	 * Each table follows a line SOCKETS_HEADING. */
+	JOB_SOCKETS,
 	/* Exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`. With
 	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
 	JOB_SWAP,
@@ -65,6 +73,7 @@ struct volume_job {
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* 1 + the passes that have succeeded */
 	int64_t pid, signal;
+	char **pids;	  /* each as `PID CONTAINER` */
 	char **skip;	  /* JOB_FILES: paths that do not count, each beginning with ./ */
 	int64_t most;	  /* JOB_FILES: it ends after this many; 0: no limit */
 	char *standby;	  /* the machine that gets a standby from these passes, or NULL */

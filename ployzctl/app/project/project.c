@@ -134,6 +134,20 @@ static bool has_own_secret(void *userdata, const char *name)
 	return !read_own(project) && strv_contains(project->own.secrets, name);
 }
 
+static bool has_value(void *userdata, const struct setting *committed, const char *value,
+		      size_t size)
+{
+	struct project *project = userdata;
+	const struct plaintext plaintext = { .text = (char *)value, .size = size };
+	bool is_equal = false;
+
+	project->reader.ns = project->compose.ns;
+	if (!project->head_code)
+		project->head_code =
+			versions_compare(&project->reader, committed, &plaintext, &is_equal);
+	return is_equal;
+}
+
 static bool has_refinements(const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
@@ -188,7 +202,9 @@ static bool adapt_to_members(struct project *project)
 		const char *action, *effect;
 	} rows[] = {
 		{ FEATURE_ALIKE, "apply all defaults of Compose",
-		  "some names of Compose do not resolve" },
+		  "some names of Compose do not resolve, every service overlaps with its "
+		  "successor, "
+		  "only its first port shows that it is ready, and no file gets its owner" },
 		{ FEATURE_CONTINUITY, "apply all of `depends_on`, `expose` and `healthcheck`",
 		  "a dependent that would pause keeps running when its dependency gets a new "
 		  "address, exposed ports are not tested, and a hung replica is not restarted" },
@@ -460,6 +476,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->get_takeover = project->offline ? NULL : get_takeover;
 	c->get_own = project->offline ? NULL : get_own;
 	c->has_own_secret = project->offline ? NULL : has_own_secret;
+	c->has_value = project->offline ? NULL : has_value;
 	project->reader.ctl = project->ctl;
 	c->userdata = project;
 	if (!code && options->files)

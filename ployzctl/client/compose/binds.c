@@ -145,7 +145,10 @@ static void explain_volume(struct compose *c, const struct node *mount, const ch
 			"%s has only empty directories, which a new volume would lack; run %s",
 			shown, import_command(c, path));
 	else
-		compose_note(c, mount, "%s has no files, and becomes volume %s", shown, name);
+		compose_note(c, mount,
+			     "%s has no files, and becomes volume %s, which begins with the "
+			     "image's files",
+			     shown, name);
 }
 
 static bool is_uncommitted(const struct compose *c, const char *volume)
@@ -328,9 +331,10 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 		compose_is(mount, "x-of-project") ? node_text(node_get(m->kinds, path)) : NULL;
 
 	if (streq(path, "/etc/localtime") || streq(path, "/etc/timezone")) {
-		if (!compose_at(s->from, "environment/TZ"))
-			compose_note(s->compose, mount,
-				     "%s is not mounted; set TZ under `environment`", path);
+		const bool has_zone = *(compose_text(s->from, "environment/TZ") ?: "");
+
+		compose_note(s->compose, mount, "%s is not mounted; %s", path,
+			     has_zone ? "TZ applies" : "set TZ under `environment`");
 		return;
 	}
 	if (!kind)

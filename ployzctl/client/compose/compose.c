@@ -41,6 +41,7 @@ void compose_clear(struct compose *c)
 	for (size_t i = 0; i < c->n_secrets; i++)
 		secret_value_free(c->secrets[i].value, c->secrets[i].size);
 	free(c->secrets);
+	free(c->copied);
 	for (size_t i = 0; i < c->n_all_uses; i++) {
 		free(c->all_uses[i]->items);
 		free(c->all_uses[i]);

@@ -2,8 +2,9 @@
  * on trees of nodes, so that every message has the line that caused it:
  *
  *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   runtime, devices, ports, files, sources, binds, mounts, traefik, proxies, networks,
- * order, globals, names, unset, sealing, translate
+ *   translate   remembered, runtime, devices, own-ports, old-ports, ports, files, private-files,
+ *               sources, binds, volume-names, mounts, traefik, proxies, networks, order, globals,
+ *               names, overlap, differences, unset, sealing, translate
  *
  * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -65,6 +66,15 @@ struct uses {
 	size_t count;
 };
 
+/* A file or a directory that a mount has copied into the manifest. */
+struct copied_file {
+	const struct node *at, *service;
+	struct node *entry; /* of the service's `files` */
+	const char *source;
+	struct stat st;
+	bool has_written_access; /* the project states its owner or mode */
+};
+
 struct compose {
 	const struct compose_options *options;
 	/* Whether the cluster has a volume of namespace `ns`. NULL: there is no cluster. */
@@ -78,6 +88,9 @@ struct compose {
 	const char *(*get_own)(void *userdata, const char *name);
 	/* Likewise, whether it has its own version of a secret. */
 	bool (*has_own_secret)(void *userdata, const char *name);
+	/* Whether the version of a secret that the committed manifest names has this value. */
+	bool (*has_value)(void *userdata, const struct setting *committed, const char *value,
+			  size_t size);
 	/* Returns the project on a machine that this deploy takes over, or NULL. */
 	const struct takeover *(*get_takeover)(void *userdata);
 	void *userdata;
@@ -106,6 +119,8 @@ struct compose {
 		*builds; /* service → its `build`, with `image`, `tag`, `platform`, `pull_policy` */
 	struct compose_secret *secrets;
 	size_t n_secrets;
+	struct copied_file *copied;
+	size_t n_copied;
 	json_t *uses; /* see uses_record(); NULL without variables */
 };
 
@@ -260,6 +275,16 @@ void load_provide(struct compose *c, const char *file, struct node *root);
  * three if there is no file. */
 void load_project(struct compose *c, char *const *environment);
 
+/* --- remembered.c: the key `remembered`, with which a translation informs the next one */
+
+/* Does nothing without a cluster. */
+void remembered_put(const struct compose_service *s, const char *topic, const char *value);
+/* Marks a service for which remembered_defers() may be asked later. */
+void remembered_mark(const struct compose_service *s);
+/* For a setting that older versions have ignored, and that the committed service lacks. Returns
+ * whether it stays without effect: it was written before the upgrade, and is unchanged. */
+bool remembered_defers(const struct compose_service *s, const char *topic, const char *value);
+
 /* --- runtime.c */
 
 /* Translates restarts, health, limits, placement and security. */
@@ -283,13 +308,37 @@ struct node *ports_route(const struct compose_service *s, const char *kind, cons
 			 const struct node *number);
 /* Returns the number of the port that a proxy uses if no label names one. */
 const struct node *ports_guess(const struct compose_service *s, const struct node *at);
+const char *ports_protocol(const struct node *port);
 void ports_translate(const struct compose_service *s);
+
+/* --- own-ports.c: the ports beside `routes` and `publish` of `x-ployz` */
+
+/* Whether that list, which is `kind`, takes the place of the port. `number` is the published one.
+ */
+bool own_ports_replace(const struct compose_service *s, const struct node *port, const char *kind,
+		       const char *number);
+
+/* --- old-ports.c: `number` is the published one, and a NULL `address` is agentd's default */
+
+/* `service` may be NULL. */
+bool old_ports_has_published(const struct service *service, const struct node *port,
+			     const char *number, const char *address);
+/* Both warn if they return true. `before` is the committed service, or NULL if it lacks the port.
+ */
+bool old_ports_stay_ipv4(const struct compose_service *s, const struct node *port,
+			 const char *number);
+bool old_ports_stay_closed(const struct compose_service *s, const struct service *before,
+			   const struct node *port, const char *number, bool local,
+			   const char *address);
 
 /* --- sealing.c */
 
 /* Returns a reference to a secret with this value, for `env` or `files`. */
 struct node *sealing_add(struct compose *c, const struct node *at, const char *label,
 			 const char *value, size_t size);
+/* Whether sealing_add() would accept the value, and leave room for the secrets of the variables.
+ */
+bool sealing_has_room(const struct compose *c, const char *label, const char *value, size_t size);
 /* Moves the values of variables from the manifest into secrets. */
 void sealing_apply(struct compose *c);
 
@@ -310,12 +359,30 @@ struct files_survey files_survey(struct compose *c, const char *path);
  * Returns whether the manifest then has content that is not in a secret. */
 bool files_add(struct compose *c, const struct node *at, const char *path, const char *target,
 	       struct node *service);
+/* Returns the label of the secret that holds a copied file. */
+const char *files_label(const struct compose *c, const char *path);
 /* Returns a mode in octal, or NULL for NULL. A number without a leading zero is decimal. */
 const char *files_mode(const struct compose *c, const struct node *mode);
 /* Translates `secrets` and `configs`. */
 void files_translate(const struct compose_service *s);
 /* Replaces each `{from: PATH}` under the manifest's `files` with the content. */
 void files_embed(struct compose *c);
+
+/* --- private-files.c */
+
+struct file_facts {
+	bool is_private;   /* others may not read it */
+	bool is_unchanged; /* the committed one has the same content, and is executable if it is */
+	bool was_secret;
+};
+struct file_choice {
+	bool is_secret;
+	enum { ACCESS_PUBLIC, ACCESS_OWN, ACCESS_COMMITTED } access; /* its owner and mode */
+};
+/* (pure decision) */
+struct file_choice private_files_choose(const struct file_facts *facts);
+/* Sets the owner, the mode and the storage of each of `copied`. The services must be complete. */
+void private_files_apply(struct compose *c);
 
 /* --- mounts.c */
 
@@ -363,8 +430,23 @@ void names_finish(struct compose *c);
 
 /* Translates dependencies and the other names of the services. */
 void order_translate(struct compose *c);
+/* Whether visitors reach the service. It may be a proxy, which resolves names only when it starts.
+ */
+bool order_is_entrance(const struct compose_service *s);
+/* Adds each service of the manifest to the map, under all its names. */
+void order_map_names(const struct compose *c, struct map *names);
 /* Sets `depends_on_start` and `replace_with`. The services must be complete. */
 void order_finish(struct compose *c);
+
+/* --- overlap.c */
+
+/* Sets `overlap`. The services must be complete, and their variables not yet sealed. */
+void overlap_translate(struct compose *c);
+
+/* --- differences.c */
+
+/* Names the differences that follow from a whole service. Call it like overlap_translate(). */
+void differences_report(struct compose *c);
 
 /* --- unset.c */
 

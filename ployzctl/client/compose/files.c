@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "lib/codec/text.h"
+#include "lib/model/manifest/file-owners.h"
 
 #define ENTRIES_MAX 1000   /* of a directory that is copied */
 #define COUNTED_MAX 100000 /* entries that are examined to state a size */
@@ -145,6 +146,11 @@ static bool is_confidential(const struct compose *c, const char *path, const cha
 	       memmem(bytes, size, "PRIVATE KEY", strlen("PRIVATE KEY"));
 }
 
+const char *files_label(const struct compose *c, const char *path)
+{
+	return compose_print(c, "file-%s", compose_relative(c, c->directory, path));
+}
+
 /* Returns an entry of `files` without a mode. */
 static struct node *content_of(struct compose *c, const struct node *at, const char *path)
 {
@@ -156,7 +162,7 @@ static struct node *content_of(struct compose *c, const struct node *at, const c
 	if (bytes && size && is_confidential(c, path, bytes, size)) {
 		compose_note(c, at, "%s is stored as a secret", name);
 		map_put(&c->confidential, path, c);
-		return sealing_add(c, at, compose_print(c, "file-%s", name), bytes, size);
+		return sealing_add(c, at, files_label(c, path), bytes, size);
 	}
 	if (bytes && !text_is_valid(bytes, size))
 		compose_put(file, "base64", at,
@@ -167,16 +173,20 @@ static struct node *content_of(struct compose *c, const struct node *at, const c
 }
 
 /* The mount is read-only, and without the others' write bits, the usual umasks give one result. */
-static const char *mode_of(struct compose *c, const struct node *at, const struct stat *st)
+static void take_access(struct compose *c, const struct node *at, const FTSENT *entry,
+			const struct node *service, struct node *file)
 {
-	const unsigned mode = st->st_mode & PERMISSIONS & ~(unsigned)(S_IWGRP | S_IWOTH);
+	struct stat st = *entry->fts_statp;
 
-	if (!(mode & S_IROTH))
-		compose_warn(c, at,
-			     "a file has mode %04o, so only root can read it in the container; for "
-			     "another user, run `chmod a+rX` on it",
-			     mode);
-	return compose_print(c, "%04o", mode);
+	st.st_mode &= PERMISSIONS & ~(mode_t)(S_IWGRP | S_IWOTH);
+	compose_put(file, "mode", at, compose_print(c, "%04o", st.st_mode));
+	*array_add(c->copied, c->n_copied) = (struct copied_file){
+		.at = at,
+		.service = service,
+		.entry = file,
+		.source = compose_print(c, "%s", entry->fts_path),
+		.st = st,
+	};
 }
 
 /* A mount that names such a file itself is meant. */
@@ -214,7 +224,7 @@ bool files_add(struct compose *c, const struct node *at, const char *path, const
 		readable |= !directory && !node_get(file, "secret");
 		compose_put(file, "directory", at, directory ? "true" : NULL);
 		if (directory || entry->fts_info == FTS_F)
-			compose_put(file, "mode", at, mode_of(c, at, entry->fts_statp));
+			take_access(c, at, entry, service, file);
 		node_set(node_make(service, "files", NODE_MAP),
 			 compose_print(c, "%s%s", target, entry->fts_path + strlen(path)), file);
 	}
@@ -314,6 +324,64 @@ static void add_content(const struct compose_service *s, const struct node *defi
 	}
 }
 
+static void warn_of_private_source(struct compose *c, const struct node *grant,
+				   const struct node *secret)
+{
+	const char *path = compose_text(secret, "file");
+	struct stat st;
+
+	if (path && compose_stat(c, path, 0, &st) == 0 && !(st.st_mode & S_IROTH))
+		compose_warn(
+			c, grant,
+			"a secret has mode 0444 and can be read by every user in the container, "
+			"unlike its file; to restrict it, write `uid` and `mode` under the "
+			"service's `secrets`");
+}
+
+/* An older version has ignored `uid` and `gid`, and an upgrade replaces no container. */
+static void take_owner(const struct compose_service *s, const struct node *grant,
+		       const char *target)
+{
+	struct compose *c = s->compose;
+	const struct service *before = compose_committed(c, s->to);
+	const char *mode = files_mode(c, compose_at(grant, "mode"));
+	const char *owner =
+		compose_print(c, "%s:%s%s%s", compose_text(grant, "uid") ?: "0",
+			      compose_text(grant, "gid") ?: "0", mode ? ":" : "", mode ?: "");
+	struct file_owner parsed;
+
+	if (file_owner_parse(owner, &parsed) < 0)
+		compose_warn(
+			c, grant,
+			"`uid`, `gid` and `mode` have no effect unless they are numbers: every "
+			"user in the container can read the file");
+	else if (before && settings_get(&before->files, target) &&
+		 !pairs_get(&before->file_owners, target) &&
+		 !node_get(compose_at(s->from, COMPOSE_OWN "/file_owners"), target) &&
+		 remembered_defers(s, compose_print(c, "owner %s", target), owner))
+		compose_warn(c, grant,
+			     "every user in the container can still read the file; to apply its "
+			     "owner and mode, write `" COMPOSE_OWN ": {file_owners: {%s: \"%s\"}}`",
+			     target, owner);
+	else
+		node_set(node_make(s->to, "file_owners", NODE_MAP), target,
+			 node_string(grant, owner));
+}
+
+static void take_written_access(const struct compose_service *s, const struct node *grant,
+				struct node *file)
+{
+	struct compose *c = s->compose;
+
+	for (size_t i = 0; i < c->n_copied; i++)
+		c->copied[i].has_written_access |= c->copied[i].entry == file;
+	if (!streq(compose_text(grant, "uid") ?: "0", "0") ||
+	    !streq(compose_text(grant, "gid") ?: "0", "0"))
+		take_owner(s, grant, file->key);
+	else
+		compose_put(file, "mode", grant, files_mode(c, compose_at(grant, "mode")));
+}
+
 static void take_grant(const struct compose_service *s, const struct node *grant, const char *kind)
 {
 	struct compose *c = s->compose;
@@ -333,14 +401,14 @@ static void take_grant(const struct compose_service *s, const struct node *grant
 		compose_error(c, grant, "'%s' is not defined; add it to the top-level `%s`", source,
 			      kind);
 	file = node_get(node_get(s->to, "files"), target);
-	if (!streq(compose_text(grant, "uid") ?: "0", "0") ||
-	    !streq(compose_text(grant, "gid") ?: "0", "0"))
-		compose_warn(c, grant,
-			     "`uid` and `gid` have no effect, so `mode` is not applied either: "
-			     "every user "
-			     "in the container can read the file");
-	else if (file)
-		compose_put(file, "mode", grant, files_mode(c, compose_at(grant, "mode")));
+	remembered_mark(s);
+	if (file &&
+	    (compose_at(grant, "uid") || compose_at(grant, "gid") || compose_at(grant, "mode")))
+		take_written_access(s, grant, file);
+	else if (secret)
+		warn_of_private_source(c, grant, defined);
+	compose_note(c, c->origin,
+		     "a secret or a config is a read-only file, by default with mode 0444");
 }
 
 void files_translate(const struct compose_service *s)
@@ -351,8 +419,22 @@ void files_translate(const struct compose_service *s)
 		take_grant(s, grant, "configs");
 }
 
+/* Only the mounts of a project keep the owner of a file. */
+static void warn_of_modes(struct compose *c, size_t first)
+{
+	for (size_t i = first; i < c->n_copied; i++)
+		if (!(c->copied[i].st.st_mode & S_IROTH))
+			compose_warn(
+				c, c->copied[i].at,
+				"a file has mode %04o, so only root can read it in the container; "
+				"for another user, name its owner under `file_owners`",
+				c->copied[i].st.st_mode);
+}
+
 void files_embed(struct compose *c)
 {
+	const size_t first = c->n_copied;
+
 	NODE_EACH (service, node_get(c->manifest, "services")) {
 		struct node *files = node_get(service, "files");
 
@@ -375,4 +457,5 @@ void files_embed(struct compose *c)
 						other->key);
 		}
 	}
+	warn_of_modes(c, first);
 }

@@ -62,7 +62,8 @@ static void take_tmpfs_volume(const struct mounting *m, const struct compose_ser
 						    strstr(options, "noexec") ? "" : ",exec",
 						    compose_is(mount, "read_only") ? ",ro" : "")));
 	compose_note(c, volume,
-		     "volume %s becomes a tmpfs, which begins empty at every start; with runc "
+		     "volume %s becomes a tmpfs with nosuid, which begins empty at every start; "
+		     "with runc "
 		     "before 1.1.8, it can get the mode of its mount point, so add `uid=` to `o` "
 		     "for a user other than root",
 		     volume->key);
@@ -131,6 +132,7 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 	} else {
 		name = binds_declare(m, volume, source, source);
 		check_external(m, mount, volume, name);
+		volume_names_check(s, volume, name);
 		binds_add(s, mount, "volume", name);
 	}
 }

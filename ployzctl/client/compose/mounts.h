@@ -74,6 +74,12 @@ const struct takeover *binds_takeover(const struct compose *c);
 /* Whether a container of that project has data at the target of the mount. */
 bool binds_has_original(const struct compose *c, const struct node *mount);
 
+/* --- volume-names.c */
+
+/* Checks a volume of the project that the service mounts, and that is `name` in the manifest. */
+void volume_names_check(const struct compose_service *s, const struct node *volume,
+			const char *name);
+
 /* --- originals.c */
 
 /* Gives the service a volume for each VOLUME of its image that Compose has filled. */

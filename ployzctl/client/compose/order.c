@@ -96,6 +96,9 @@ static void take_dependencies(const struct compose_service *s)
 		const struct compose_service other = depend(s, link, parts->items[0]->text);
 
 		add_alias(&other, link, node_text(node_item(parts, 1)));
+		if (node_item(parts, 1))
+			compose_note(s->compose, link,
+				     "an alias of `links` resolves in every service");
 	}
 	NODE_EACH (item, node_get(s->from, "volumes_from"))
 		depend(s, item, compose_split(item, item->text, ':')->items[0]->text);
@@ -166,6 +169,16 @@ static void find_upstreams(const struct compose_service *s, const struct node *f
 	}
 }
 
+void order_map_names(const struct compose *c, struct map *names)
+{
+	NODE_EACH (service, node_get(c->manifest, "services")) {
+		NODE_EACH (alias, node_get(service, "aliases"))
+			if (!map_get(names, alias->text))
+				map_put(names, alias->text, service);
+		map_put(names, service->key, service);
+	}
+}
+
 void order_translate(struct compose *c)
 {
 	const struct node *services = node_get(c->project, "services");
@@ -179,12 +192,7 @@ void order_translate(struct compose *c)
 			take_dependencies(&s);
 		}
 	}
-	NODE_EACH (service, node_get(c->manifest, "services")) {
-		NODE_EACH (alias, node_get(service, "aliases"))
-			if (!map_get(&names, alias->text))
-				map_put(&names, alias->text, service);
-		map_put(&names, service->key, service);
-	}
+	order_map_names(c, &names);
 	NODE_EACH (service, services) {
 		const struct compose_service s = compose_service(c, service);
 
@@ -219,8 +227,7 @@ static bool has_followed(const struct compose_service *s, const char *name)
 	       service_update(c->get_committed(c->userdata), before, NULL) == UPDATE_STOP_FIRST;
 }
 
-/* Such a service may be a proxy, which resolves names only when it starts. */
-static bool is_entrance(const struct compose_service *s)
+bool order_is_entrance(const struct compose_service *s)
 {
 	return node_item(node_get(s->to, "routes"), 0) ||
 	       (node_item(node_get(s->to, "publish"), 0) && !runtime_is_database(s));
@@ -243,7 +250,7 @@ static void follow(const struct compose_service *s, const struct node *name,
 	/* `replace_with` is for the machines and clients that do not know the other key. */
 	if (!pauses(s) || has_followed(s, name->text))
 		compose_list(s->to, "replace_with", name, name->text);
-	follows = compose_has(node_get(s->to, "replace_with"), name->text) || is_entrance(s);
+	follows = compose_has(node_get(s->to, "replace_with"), name->text) || order_is_entrance(s);
 	if (follows && !compose_is(dependency, "restart") &&
 	    !compose_at(s->from, COMPOSE_OWN "/follow_addresses"))
 		compose_list(s->to, "follow_addresses", name, name->text);

@@ -13,8 +13,10 @@ static const char *const shared_ports[][2] = {
 };
 /* Behind a gateway, a mail server would take every client for a neighbour, and relay for it. */
 static char *const mail_ports[] = { "25", "110", "143", "465", "587", "993", "995", NULL };
+#define SSH_PORT "22"
+#define ANSWER_TIMEOUT "1h" /* Compose has no limit, and the gateway's default is 5 minutes */
 
-static const char *protocol_of(const struct node *port)
+const char *ports_protocol(const struct node *port)
 {
 	const char *protocol = compose_text(port, "protocol") ?: "tcp";
 
@@ -33,7 +35,7 @@ const char *ports_name(const struct compose_service *s, const struct node *numbe
 
 	for (size_t i = 0; node_item(own, i) && own->type == NODE_MAP && i < MANIFEST_MAX_LIST; i++)
 		if (streq(compose_text(own->items[i], "port"), number->text) &&
-		    streq(protocol_of(own->items[i]), protocol))
+		    streq(ports_protocol(own->items[i]), protocol))
 			return own->items[i]->key;
 	compose_copy(port, "port", number);
 	compose_put(port, "protocol", number, protocol);
@@ -70,7 +72,7 @@ static bool publishes(const struct compose_service *s, const char *number, const
 {
 	NODE_EACH (port, node_get(s->from, "ports"))
 		if (streq(compose_text(port, "published"), number) &&
-		    streq(protocol_of(port), protocol))
+		    streq(ports_protocol(port), protocol))
 			return true;
 	return false;
 }
@@ -101,16 +103,48 @@ static void explain_port(const struct compose_service *s, const struct node *por
 			     compose_text(port, "target"), number);
 }
 
+/* Whether the file has the port for the other family of addresses too. */
+static bool has_twin(const struct compose_service *s, const struct node *port)
+{
+	const char *address = streq(compose_text(port, "host_ip"), "::") ? "0.0.0.0" : "::";
+
+	NODE_EACH (other, node_get(s->from, "ports"))
+		if (streq(compose_text(other, "host_ip") ?: "0.0.0.0", address) &&
+		    streq(compose_text(other, "published"), compose_text(port, "published")) &&
+		    streq(ports_protocol(other), ports_protocol(port)))
+			return true;
+	return false;
+}
+
+/* The engine forwards IPv6 through a proxy, because containers have only IPv4. */
+static void explain_family(const struct compose_service *s, const struct node *port,
+			   const char *number, const char *address)
+{
+	if (address && strchr(address, ':') && !streq(address, "::1"))
+		compose_warn(s->compose, port,
+			     "over IPv6, every visitor has a private address of the machine, so a "
+			     "service that trusts its network admits everyone, and a mail server "
+			     "relays for them");
+	else if (address && !compose_at(port, "host_ip") && !has_twin(s, port))
+		compose_warn(s->compose, port,
+			     "port %s has only IPv4; for IPv6, add \"[::]:%s:%s%s\"", number,
+			     number, compose_text(port, "target"),
+			     streq(ports_protocol(port), "udp") ? "/udp" : "");
+}
+
 static void publish(const struct compose_service *s, const struct node *port, const char *number,
 		    const char *address)
 {
 	struct node *item =
 		node_add(node_make(s->to, "publish", NODE_LIST), node_new(port, NODE_MAP));
 
-	compose_put(item, "port", port, ports_name(s, node_get(port, "target"), protocol_of(port)));
+	compose_put(item, "port", port,
+		    ports_name(s, node_get(port, "target"), ports_protocol(port)));
 	compose_put(item, "host_port", port, number);
 	compose_put(item, "address", port, address);
+	remembered_mark(s);
 	explain_port(s, port, number, false);
+	explain_family(s, port, number, address);
 	if (address)
 		compose_note(s->compose, port,
 			     "the port is published on %s, only on the service's machine", address);
@@ -126,14 +160,14 @@ static const struct node *first_publisher(const struct compose_service *s, const
 	NODE_EACH (service, node_get(s->compose->project, "services"))
 		NODE_EACH (port, node_get(service, "ports"))
 			if (streq(compose_text(port, "published"), number) &&
-			    !compose_at(port, "host_ip") && streq(protocol_of(port), "tcp") &&
+			    !compose_at(port, "host_ip") && streq(ports_protocol(port), "tcp") &&
 			    compose_service(s->compose, service).to &&
 			    !node_get(service, COMPOSE_OWN))
 				return service;
 	return s->from;
 }
 
-/* `routes` takes the place of all translated routes, so the remedy has that of port 80 too. */
+/* A route for one of the web ports replaces both, so the remedy has that of port 80 too. */
 static const char *proxy_protocol_remedy(const struct compose_service *s, const struct node *port)
 {
 	const char *plain = "";
@@ -169,6 +203,11 @@ static void route(const struct compose_service *s, const struct node *port, cons
 	explain_port(s, port, number, true);
 	if (plain || secure)
 		warn_hidden_visitors(s, port, secure);
+	if (plain)
+		compose_put(made, "timeout", port, ANSWER_TIMEOUT);
+	if (streq(compose_text(port, "host_ip"), "0.0.0.0") && !has_twin(s, port))
+		compose_warn(s->compose, port, "port %s is also open for IPv6, like every route",
+			     number);
 	if (!plain)
 		compose_put(made, secure ? "tls" : "listen", port, secure ? "passthrough" : number);
 	compose_note(
@@ -177,17 +216,6 @@ static void route(const struct compose_service *s, const struct node *port, cons
 		: secure ? "port 443 gets the TLS connections for hosts that have no route"
 			 : "the port becomes a tcp route, which every machine serves; the service "
 			   "sees the gateway's address, unless the port has `mode: host`");
-}
-
-/* A gateway listens on both families, so `[::]:80:80` adds nothing to `80:80`. */
-static bool has_twin(const struct node *ports, const struct node *port)
-{
-	NODE_EACH (other, ports)
-		if (streq(compose_text(other, "host_ip") ?: "0.0.0.0", "0.0.0.0") &&
-		    streq(compose_text(other, "published"), compose_text(port, "published")) &&
-		    streq(protocol_of(other), protocol_of(port)))
-			return true;
-	return false;
 }
 
 static bool names_product(const struct node *service, const char *product)
@@ -225,25 +253,96 @@ static bool is_database_port(const struct compose_service *s, const char *target
 	return shared ? was_private(s, target) : strv_contains(private_ports, target);
 }
 
-static void take_port(const struct compose_service *s, const struct node *port)
+/* OpenSSH refuses an address after some failed logins, and behind a gateway all visitors have the
+ * same one. A service keeps the route that it has, because its visitors may use any machine. */
+static bool needs_visitors(const struct compose_service *s, const struct node *port,
+			   const char *number)
 {
-	const char *target = compose_text(port, "target"), *address = compose_text(port, "host_ip");
-	const char *range = compose_text(port, "published") ?: "";
-	const char *number = compose_split(port, range, '-')->items[0]->text;
-	const bool is_private = is_database_port(s, target);
-	const bool local = is_private || strv_contains(mail_ports, number) ||
-			   (address && !streq(address, "0.0.0.0")) ||
-			   (streq(compose_text(port, "mode"), "host") && !is_web_port(s, number)) ||
-			   !streq(protocol_of(port), "tcp");
+	const struct service *before = compose_committed(s->compose, s->to);
+	const char *replicas =
+		compose_text(s->from, COMPOSE_OWN "/replicas") ?: compose_text(s->to, "replicas");
+
+	if (!streq(compose_text(port, "target"), SSH_PORT) || is_web_port(s, number) ||
+	    own_ports_replace(s, port, "routes", number))
+		return false;
+	if (old_ports_has_published(before, port, number, "0.0.0.0"))
+		return true;
+	return streq(replicas ?: "1", "1") && !(before && service_port(before, "tcp-" SSH_PORT));
+}
+
+static void warn_of_lockout(const struct compose_service *s, const struct node *port,
+			    const char *number)
+{
+	if (streq(compose_text(port, "target"), SSH_PORT))
+		compose_warn(
+			s->compose, port,
+			"every visitor has the gateway's address, so OpenSSH locks all out after "
+			"a few failed logins of one; write `{target: " SSH_PORT
+			", published: %s, mode: host}`",
+			number);
+}
+
+/* Whether the port is published on the service's machine, in place of a route. */
+static bool is_local(const struct compose_service *s, const struct node *port, const char *number)
+{
+	const char *address = compose_text(port, "host_ip") ?: "0.0.0.0";
+
+	if (streq(address, "::") && has_twin(s, port))
+		address = "0.0.0.0";
+	return is_database_port(s, compose_text(port, "target")) ||
+	       strv_contains(mail_ports, number) || !streq(address, "0.0.0.0") ||
+	       (streq(compose_text(port, "mode"), "host") && !is_web_port(s, number)) ||
+	       !streq(ports_protocol(port), "tcp") || needs_visitors(s, port, number);
+}
+
+static void open_port(const struct compose_service *s, const struct node *port, const char *number,
+		      const char *name)
+{
+	const struct service *committed = compose_committed(s->compose, s->to);
+	const struct service *before =
+		committed && service_port(committed, name) ? committed : NULL;
+	const char *address = compose_text(port, "host_ip");
+	const bool local = is_local(s, port, number);
+	const bool is_twin = streq(address, "::") && has_twin(s, port);
 	const char *kind = local ? "publish" : "routes";
 
-	if (!target) {
+	if (!address && !is_database_port(s, compose_text(port, "target")))
+		address = "0.0.0.0";
+	if (own_ports_replace(s, port, kind, number)) {
+		compose_note(s->compose, port, "the port is replaced by `%s` of " COMPOSE_OWN,
+			     kind);
+	} else if (is_twin && (!local || is_database_port(s, compose_text(port, "target")))) {
+		compose_note(s->compose, port,
+			     "the port has no effect beside the same one for IPv4");
+	} else if (old_ports_stay_closed(s, before, port, number, local, address)) {
+		return;
+	} else if (local) {
+		if (!is_twin || !old_ports_stay_ipv4(s, port, number))
+			publish(s, port, number, address);
+	} else if ((streq(number, "80") || streq(number, "443")) &&
+		   first_publisher(s, number) != s->from) {
+		compose_error(
+			s->compose, port,
+			"service %s has port %s already; choose another, or " COMPOSE_NEXT_ROUTES,
+			first_publisher(s, number)->key, number);
+	} else {
+		route(s, port, number);
+		warn_of_lockout(s, port, number);
+	}
+}
+
+static void take_port(const struct compose_service *s, const struct node *port)
+{
+	const char *range = compose_text(port, "published") ?: "", *name = NULL;
+	const char *number = compose_split(port, range, '-')->items[0]->text;
+
+	if (!compose_text(port, "target")) {
 		compose_error(s->compose, port,
 			      "a port needs `target`; write \"8080:80\", in quotes");
 		return;
 	}
 	if (!streq(compose_text(s->to, "network"), "none"))
-		ports_name(s, node_get(port, "target"), protocol_of(port));
+		name = ports_name(s, node_get(port, "target"), ports_protocol(port));
 	if (compose_at(s->to, "network")) {
 		compose_warn(s->compose, port,
 			     "the service has no network to the outside, so neither Compose nor "
@@ -260,22 +359,8 @@ static void take_port(const struct compose_service *s, const struct node *port)
 			"PUBLISHED:TARGET");
 	else if (compose_is(s->to, "host_network"))
 		compose_note(s->compose, port, "the port has no effect on the host's network");
-	else if (node_get(node_get(s->from, COMPOSE_OWN), kind))
-		compose_note(s->compose, port, "the port is replaced by `%s` of " COMPOSE_OWN,
-			     kind);
-	else if (streq(address, "::") && has_twin(node_get(s->from, "ports"), port))
-		compose_note(s->compose, port,
-			     "the port has no effect beside the same one for IPv4");
-	else if (local)
-		publish(s, port, number, address ?: is_private ? NULL : "0.0.0.0");
-	else if ((streq(number, "80") || streq(number, "443")) &&
-		 first_publisher(s, number) != s->from)
-		compose_error(
-			s->compose, port,
-			"service %s has port %s already; choose another, or " COMPOSE_NEXT_ROUTES,
-			first_publisher(s, number)->key, number);
 	else
-		route(s, port, number);
+		open_port(s, port, number, name);
 }
 
 /* Uncloud's `[HOST:]PORT[/http|/https]` and `[ADDRESS:]PUBLISHED:TARGET[/PROTOCOL]@host`. */

@@ -242,6 +242,19 @@ static void finish_hung(const struct compose_service *s)
 		put_default(s, "restart_hung", "true");
 }
 
+/* The first port may be an optional one, such as that of TLS or of a debugger. */
+static void finish_ports(const struct compose_service *s)
+{
+	const struct node *ready = compose_at(s->to, "ready");
+	size_t count = 0;
+
+	NODE_EACH (port, node_get(s->to, "ports"))
+		count += streq(ports_protocol(port), "tcp");
+	if (count > 1 && !compose_is(s->to, "once") && !node_get(ready, "exec") &&
+	    !node_get(ready, "http") && !node_get(ready, "tcp") && !node_get(ready, "running"))
+		put_default(s, "any_port", "true");
+}
+
 void runtime_finish(const struct compose_service *s)
 {
 	const struct node *ready = compose_at(s->to, "ready");
@@ -260,6 +273,7 @@ void runtime_finish(const struct compose_service *s)
 	if (!is_disabled(compose_at(s->from, "healthcheck")) && !compose_is(s->to, "once"))
 		finish_checks(s);
 	finish_hung(s);
+	finish_ports(s);
 }
 
 /* --- limits */

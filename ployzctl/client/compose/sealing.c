@@ -48,6 +48,32 @@ struct node *sealing_add(struct compose *c, const struct node *at, const char *l
 	return reference;
 }
 
+static void add_names(const struct node *node, struct map *names)
+{
+	if (streq(node->key, "secret") && node_text(node))
+		map_put(names, node->text, (void *)node);
+	NODE_EACH (item, node)
+		add_names(item, names);
+}
+
+bool sealing_has_room(const struct compose *c, const char *label, const char *value, size_t size)
+{
+	const char *name = compose_name(c, compose_print(c, SECRET_OF_PROJECT "%s", label));
+	const struct node *services = node_get(c->manifest, "services");
+	_cleanup_(map_clear_borrowed) struct map names = MAP_INIT;
+
+	for (size_t i = 0; i < c->n_secrets; i++) {
+		if (streq(c->secrets[i].name, name))
+			return c->secrets[i].size == size &&
+			       memcmp(c->secrets[i].value, value, size) == 0;
+		map_put(&names, c->secrets[i].name, &c->secrets[i]);
+	}
+	if (size > (size_t)SECRET_VALUE_MAX || names.count >= MANIFEST_MAX_SECRETS)
+		return false;
+	add_names(services, &names);
+	return names.count + MIN2(services->count, (size_t)BUNDLES_MAX) < MANIFEST_MAX_SECRETS;
+}
+
 static bool is_hidden(const struct node *value)
 {
 	return node_text(value) && value->written && *value->text;
@@ -74,6 +100,9 @@ static void seal_command(struct compose *c, struct node *service, const struct n
 
 		if (!is_hidden(word) || compose_is_full(c, word))
 			continue;
+		compose_note(c, c->origin,
+			     "a word of a command that has a variable is also in the container's "
+			     "environment, as PLOYZ_WORD_N");
 		names = node_make(service, "expand", NODE_LIST);
 		name = compose_print(c, "PLOYZ_WORD_%zu", names->count + 1);
 		node_add(names, node_string(word, name));

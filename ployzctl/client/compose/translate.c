@@ -138,7 +138,8 @@ static void take_service(struct compose *c, const struct node *from, struct node
 
 /* --- x-ployz */
 
-/* Maps are merged, mounts are added, null removes a key, and any other value replaces it. */
+/* Maps are merged, and mounts are added. `routes` and `publish` precede those of the ports that
+ * they have not replaced. Null removes a key, and any other value replaces it. */
 static void overlay(struct node *to, const struct node *own)
 {
 	NODE_EACH (item, own) {
@@ -150,6 +151,13 @@ static void overlay(struct node *to, const struct node *own)
 		} else if (alike && item->type == NODE_LIST && streq(item->key, "mounts")) {
 			NODE_EACH (mount, item)
 				node_add(old, node_copy(mount));
+		} else if (alike && item->type == NODE_LIST &&
+			   (streq(item->key, "routes") || streq(item->key, "publish"))) {
+			struct node *all = node_copy(item);
+
+			NODE_EACH (kept, old)
+				node_add(all, node_copy(kept));
+			node_set(to, item->key, all);
 		} else {
 			node_set(to, item->key, node_copy(item))->tag =
 				old && node_is_null(item) ? NODE_RESET : NODE_UNTAGGED;
@@ -317,7 +325,8 @@ void translate_project(struct compose *c)
 			"capabilities have no effect (add `" COMPOSE_OWN
 			": {new_privileges: true}`); and it may use "
 			"half of the memory (`mem_limit`), %d threads (`pids_limit`) and %d open "
-			"files (`ulimits`)",
+			"files (`ulimits`), and is killed before the machine's own programs "
+			"(`oom_score_adj`)",
 			RESOURCES_PIDS, RESOURCES_OPEN_FILES);
 	mounts_translate(c);
 	proxies_translate(c);
@@ -335,6 +344,9 @@ void translate_project(struct compose *c)
 	node_prune(c->manifest);
 	order_finish(c);
 	names_finish(c);
+	overlap_translate(c);
+	private_files_apply(c);
+	differences_report(c);
 	unset_check(c);
 	sealing_apply(c);
 	node_prune(c->manifest);

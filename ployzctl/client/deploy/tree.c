@@ -19,6 +19,13 @@ static void settings(const struct plan *plan, char ***lines)
 		strv_push(lines, xasprintf("    %s", *line));
 }
 
+static const char *order_name(const struct plan_slot *slot)
+{
+	if (slot->signal_first && slot->update != UPDATE_STOP_FIRST)
+		return "signal-first";
+	return update_order_names[slot->update];
+}
+
 static void slot_lines(const struct plan_slot *slot, char ***lines)
 {
 	struct strbuf line = STRBUF_INIT;
@@ -39,7 +46,7 @@ static void slot_lines(const struct plan_slot *slot, char ***lines)
 					   slot->stays_hint ? slot->stays_hint : ""));
 	if ((slot->action == SLOT_REPLACE || slot->action == SLOT_REMOVE) &&
 	    slot->update != UPDATE_DEFAULT)
-		strv_push(lines, xasprintf("        %s%s%s", update_order_names[slot->update],
+		strv_push(lines, xasprintf("        %s%s%s", order_name(slot),
 					   slot->why_update ? ": " : "",
 					   slot->why_update ? slot->why_update : ""));
 }

@@ -83,6 +83,9 @@ enum versions_flag {
 /* Pins the secrets in `made` to the versions of `target` with the same values, or else to new
  * versions, which versions_store() writes. */
 int versions_choose(struct values *values, struct secret_reader *target, unsigned flags);
+/* Finds out whether the version of a secret that the setting names has this value. */
+int versions_compare(struct secret_reader *reader, const struct setting *setting,
+		     const struct plaintext *value, bool *ret_is_equal);
 /* Marks the new versions of a branch that have only values of its source as copies, so that a
  * later branch of that name need not ask for them. `own` names the secrets that stay its own. */
 void versions_mark_copies(struct values *values, const char *source, char *const *own);

@@ -106,6 +106,29 @@ int versions_choose(struct values *values, struct secret_reader *target, unsigne
 	return code;
 }
 
+int versions_compare(struct secret_reader *reader, const struct setting *setting,
+		     const struct plaintext *value, bool *ret_is_equal)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secret_set_freep) struct secret_set *set = NULL;
+	const int code = reader_list(reader);
+	const struct secret *secret = code ? NULL : reader_secret(reader, setting->secret);
+	int r = 0;
+
+	*ret_is_equal = false;
+	if (!secret || value->size > (size_t)SECRET_VALUE_MAX)
+		return code;
+	if (await_keyring(reader->ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(reader->ctl, &failure);
+	set = record_seal_version(
+		&(const struct secret_about){ reader->ns, setting->secret, secret->last + 1 },
+		value->text, value->size, &keyring);
+	r = has_value(reader->ctl, secret_version(secret, setting->version), set, &failure);
+	*ret_is_equal = r > 0;
+	return r < 0 ? await_report(reader->ctl, &failure) : 0;
+}
+
 void versions_mark_copies(struct values *values, const char *source, char *const *own)
 {
 	_cleanup_(reader_clear) struct secret_reader reader = { .ctl = values->reader->ctl,
