@@ -51,7 +51,7 @@ typing_start "$station/env ployzctl exec web cat /tmp/dump >dump"
 typing_end
 ok 'output that is redirected at a terminal is unchanged' cmp dump "$work/random"
 like "$(ctl exec web true <page 2>&1)" 'add -i' 'unused input is reported'
-is "$(ctl exec web true </dev/null 2>&1)" '' 'but /dev/null is not'
+is "$(ctl exec web cat </dev/null 2>&1)" '' 'but /dev/null is not'
 is "$({ ctl ps >/dev/null && cat; } <page)" built 'a report leaves the input of a loop alone'
 typing_start "$station/env ployzctl exec web sh"
 within 60 screen_has '# '

@@ -56,4 +56,13 @@ ok 'a branch is made' ployzctl branch live copy --yes
 for name in live-db-1 copy-db-1 my_site-db-1 db.live_default; do
 	same copy/mail "$name" db.copy.ployz.internal
 done
+
+fault kill m1
+fault start m1
+has_returned() {
+	own live/on-docker/1 hostname && [ "$(address_of live/on-podman/0 my_site-on_docker-2)" ]
+}
+ok 'the names return after a power cut' within 120 has_returned
+same live/on-podman/0 "$(own live/on-docker/1 hostname)" 1.on-docker.live.ployz.internal
+like "$(own live/on-docker/1 cat /etc/resolv.conf)" 'search .* corp.test' 'and so do the search domains'
 done_testing
