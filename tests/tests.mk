@@ -32,6 +32,7 @@ prepare-%: setup-gate
 ifdef CORPUS
 check-compose: prepare-compose
 	@BUILD=$(BUILD) tests/cluster/compose/corpus '$(CORPUS)'
+	@$(RUN_TESTS) alike
 endif
 
 # Runs the gate's tests against N random mutants of FILES, or of the lines that have changed since the commit SINCE. SEED

@@ -92,6 +92,7 @@ my %SELECTIONS = (
 
 	ageing => [ 'soak/ageing/ageing.t', Totals::own 'ageing' ],
 	agents => [ 'cluster/agents/*.t', \&Totals::agents ],
+	alike => [ 'cluster/compose/alike.t', \&Totals::alike ],
 	arm64 => ['soak/arm64/arm64.t'],
 	blog => [ 'cluster/blog/blog.t', Totals::own 'blog' ],
 	compose => [ sub { files('cluster/compose/*.t'), $ENV{PROJECTS} ? () : jobs('versus') }, \&Totals::compose ],

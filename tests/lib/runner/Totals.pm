@@ -46,9 +46,15 @@ sub cases {
 # The tests of ployz-volume alone are not part of these totals.
 sub volumes { return cases('volumes')->(grep { $_->{file} !~ m{/(trees|old-rsync)\.t$} } @_) }
 
+sub alike {
+	my ($is_good, $line) = own('alike')->(@_);
+	return $is_good, matches(qr/^(\S+: the plan refuses it|projects: compared=.*)/, @_), $line;
+}
+
 sub compose {
 	my ($is_good, $line) = cases('compose')->(grep { $_->{file} =~ m{/compose/} } @_);
-	return $is_good, $line, matches qr/^(versus: .*)/, @_;
+	my ($is_alike, @alike) = alike @_;
+	return $is_good && $is_alike, $line, matches(qr/^(versus: .*)/, @_), @alike;
 }
 
 sub quorum {
