@@ -21,7 +21,13 @@ has_other_primary() {
 	new_primary=$(fetch /primary) && [ "$new_primary" != "$1" ] || { sleep 0.4 && false; }
 }
 
+is_replicated() {
+	[ "$(fetch /link)" = ok ] || { sleep 0.4 && false; }
+}
+
+# Redis acknowledges writes also without a replica, so the step waits until the replica has connected after the reboot.
 last_steps() {
+	within 60 is_replicated || bail 'the replica does not follow the primary'
 	step_begin failover
 	{ old_primary=$(fetch /primary) && fetch /hang --data ''; } || fault 'cannot block the primary'
 	happens 45 has_other_primary "$old_primary" || fault 'the Sentinels do not promote the replica'

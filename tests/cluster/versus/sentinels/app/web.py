@@ -1,6 +1,7 @@
 """Keeps notes in the Redis that the Sentinels name. A request waits for a failover.
 
-`GET /quorum` has each Sentinel's opinion of the quorum, `GET /primary` names the primary, and `POST /hang` blocks it.
+`GET /quorum` has each Sentinel's opinion of the quorum, and `GET /link` the state of the replication. `GET /primary`
+names the primary, and `POST /hang` blocks it.
 """
 import socket
 import time
@@ -38,6 +39,8 @@ def answer(key, name=None):
         return Path("release").read_text()
     if key == "quorum":
         return "".join(ask(address, "SENTINEL CKQUORUM notes") for address in SENTINELS)
+    if key == "link":
+        return connect().sentinels[0].sentinel_slaves("notes")[0]["master-link-status"]
     if key == "primary":
         return connect().discover_master("notes")[0]
     if key == "hang":
