@@ -83,6 +83,7 @@ resolver options attempts:4
 name db
 port 8102/tcp IPv4
 port 8102/tcp IPv6
+port 8105/udp IPv6
 END
 
 # shellcheck disable=SC2046 # a list of names

@@ -18,13 +18,13 @@ our ($project, $difference, $line);
 sub entry_at {
 	my ($file, $number, $column) = @_;
 	return '' unless -f "$project->{directory}/$file";
-	my ($entry, @rest) = splice @{ [ split /\n/, read_text "$project->{directory}/$file" ] }, $number - 1;
+	my ($entry, @rest) = splice @{ [ map {s/ #.*//r} split /\n/, read_text "$project->{directory}/$file" ] }, $number - 1;
 	my $is_item = substr($entry, 0, $column - 1) =~ /[[,] *$/;
 	$entry = substr $entry, $column - 1;
-	return $entry =~ /^("[^"]*"|'[^']*'|\{[^}]*\}|[^],]*)/ ? $1 : '' if $is_item;
+	($entry) = $entry =~ /^("[^"]*"|'[^']*'|\{[^}]*\}|[^],]*)/ if $is_item;
 	$entry .= shift @rest while @rest && $rest[0] =~ /^ {@{[ $column - 1 ]}} *\w+:/ && $entry =~ /^\w+: /;
 	my $dotenv = -f "$project->{directory}/.env" ? read_text "$project->{directory}/.env" : '';
-	return join ' ', $entry, map { $dotenv =~ /^$_=(.*)/m } $entry =~ /\$\{?(\w+)/g;
+	return join ' ', $entry =~ s/:-/ /gr, map { $dotenv =~ /^$_=(.*)/m } $entry =~ /\$\{?(\w+)/g;
 }
 
 sub parse_line {
@@ -36,14 +36,19 @@ sub parse_line {
 
 sub states { return any { $line->{text} =~ $_ } @_ }
 
-# Whether the line or its place has one of the words. `and in N other places` stands for N further subjects.
-sub is_about {
-	my (@words) = @_;
-	my $text = "$line->{text} $line->{entry}" =~ s/^\S+:\d+:\d+: |:-/ /gr;
-	return 1 if any { $text =~ m{(?<![\w.-])\Q$_\E(?![\w-]|\.\w)} } @words;
-	return 1 if $line->{counted}{ $words[0] };
-	return keys %{ $line->{counted} } < $line->{others} && ($line->{counted}{ $words[0] } = 1);
+sub has_word {
+	my ($text, @words) = @_;
+	return any { $text =~ m{(?<![\w.-])\Q$_\E(?![\w-]|\.\w)} } @words;
 }
+
+# A line that ends with `(and in N other places)` stands for at most N further subjects.
+sub is_other_place {
+	my ($subject) = @_;
+	return $line->{counted}{$subject} ||= 1 if $line->{counted}{$subject} || keys %{ $line->{counted} } < $line->{others};
+	return 0;
+}
+
+sub is_about { return has_word("$line->{text} $line->{entry}", @_) || is_other_place $_[0] }
 
 # --- the subject of a difference
 
@@ -69,6 +74,7 @@ sub files {
 sub definitions { return map { my $name = $_->{source}; map { $project->{$_}{$name} // () } qw(secrets configs) } files }
 sub is_secret { return any { $project->{secrets}{ $_->{source} } } files }
 sub is_private { return $difference->{under_compose}{"mode\t$difference->{subject}"} !~ /[4-7]$/ }
+sub is_set_in_file { return any { defined } map { $difference->{kind} eq 'mode' ? $_->{mode} : @$_{qw(uid gid)} } files }
 sub is_copied_by_compose { return any { !$_->{file} } definitions }
 sub is_link_to_secret { return ($difference->{under_ployz}{"contents\t$difference->{subject}"} // '') =~ m{^link to /\.ployz-secrets/} }
 
@@ -85,10 +91,12 @@ sub is_about_mount {
 	return is_about @sources, map({"./$_"} @sources), $target;
 }
 
+# A line that states a port's number is about no other port.
 sub is_about_port {
-	my ($number, $protocol) = $difference->{subject} =~ m{(\d+)/(\w+)};
-	my @ports = grep { ($_->{published} // '') eq $number && $_->{protocol} eq $protocol } @{ service->{ports} // [] };
-	return is_about $number, map { $_->{target} } @ports;
+	my ($number) = $difference->{subject} =~ /(\d+)/;
+	my ($stated) = $line->{text} =~ /\bport (\d+)/;
+	return $stated == $number if $stated;
+	return has_word($line->{entry}, $number) || is_other_place $number;
 }
 
 sub lists_replicas { return states qr/^  \Q${\ service->{ployz_name}}\E(\n.*){$difference->{ployz}}\z/ }
@@ -101,9 +109,12 @@ sub is_link { return any {/:\Q$difference->{subject}\E$/} map { @{ $_->{links} /
 sub is_internal { return !any { !$project->{networks}{$_}{internal} } keys %{ service->{networks} } }
 sub is_in_external_network { return any { $_->{external} && subject_is qr/\.\Q$_->{name}\E$/ } values %{ $project->{networks} } }
 
-sub shares_no_network {
+# Whether the name belongs to a peer only on networks that the service is not on.
+sub is_of_other_network {
 	my $peer = $project->{services}{ $difference->{ployz} } // return;
-	return !any { exists service->{networks}{$_} } keys %{ $peer->{networks} };
+	my @networks = keys %{ $peer->{networks} };
+	my @named = grep { subject_is qr/\.\Q$project->{networks}{$_}{name}\E$/ } @networks;
+	return !any { exists service->{networks}{$_} } @named ? @named : @networks;
 }
 
 # --- the rules: the kinds of difference, and the condition under which a line names one
@@ -129,7 +140,8 @@ my @RULES = (
 	[ 'resolver' => sub { subject_is qr/^options / and is_ignored 'dns_opt' } ],
 
 	[ 'name' => sub { is_lost and is_left_out $difference->{compose} } ],
-	[ 'name' => sub { is_gained and states qr/networks become one/ and shares_no_network } ],
+	[ 'name' => sub { is_gained and states qr/networks become one/ and is_of_other_network } ],
+	[ 'name' => sub { is_gained and states qr/host name is \Q$difference->{subject}\E(?![\w.])/ } ],
 	[ 'name' => sub { is_gained and is_link and states qr/(every|all) services?/ and is_about $difference->{subject}, 'links' } ],
 	[ 'name' => sub { is_gained and subject_is qr/^nas\b/ and states qr/only internal networks .* can resolve/ and is_internal } ],
 	[ 'name' => sub { is_lost and is_in_external_network and states qr/`external` has no effect/ } ],
@@ -142,6 +154,7 @@ my @RULES = (
 	[ 'contents mode' => sub { is_link_to_secret and states qr/stored as a secret.*link/ } ],
 	[ 'owner mode' => sub { is_secret and changes qr/./, qr/^(0444|0:0)$/ and states qr/0444|every user/ and is_about_mount } ],
 	[ 'owner mode' => sub { is_secret and !is_private and changes qr/./, qr/^(0444|0:0)$/ and states qr/secret.*0444/ } ],
+	[ 'owner mode' => sub { is_set_in_file and states qr/`(uid|gid|mode)`.*Compose|Compose.*`(uid|gid|mode)`/ and is_about_mount } ],
 	[ 'mount' => sub { is_gained and subject_is qr{^/\.ployz-volumes} and states qr{/\.ployz-volumes} } ],
 	[ 'mount' => sub { changes qr/^rw,tmpfs/, qr/^rw,nosuid,nodev,tmpfs/ and states qr/becomes a tmpfs.*nosuid/ and is_about_mount } ],
 	[ 'mode' => sub { states qr/becomes a tmpfs.*the mode of its mount point/ and is_about_mount } ],

@@ -8,7 +8,7 @@ services:
     volumes: ["./other-page:/page:ro", "notes:/notes:ro"]
     dns_opt: ["attempts:4"]
     extra_hosts: ["db:192.0.2.77"]
-    ports: ["8102:8080"]
+    ports: ["8102:8080", "8105:8080/udp"]
   db:
     ports: !reset null
   cache:
