@@ -2,6 +2,7 @@
  * does not change, and from failing because of them. */
 #include "placerd/planner/reruns.h"
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 #include "lib/model/namespace/assumption.h"
 

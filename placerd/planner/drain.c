@@ -3,6 +3,7 @@
 #include "lib/model/rules/bound.h"
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 static bool is_drained(const struct planning *planning, const char *machine)
 {

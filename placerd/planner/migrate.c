@@ -1,5 +1,6 @@
 /* Migrate (pure): plans the move of one service or slot to a machine that the operator names. */
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 static bool has_slot(const struct placing *placing, int64_t number)
 {

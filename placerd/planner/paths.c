@@ -1,6 +1,7 @@
 /* Paths (pure): keeps services on the machine that has the data in their host paths, and keeps a
  * branch from writing to those of its sources. */
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 #include "lib/model/manifest/path.h"
 #include "lib/model/namespace/operations.h"

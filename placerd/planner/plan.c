@@ -4,6 +4,7 @@
 #include "placerd/planner/reruns.h"
 #include "placerd/planner/old-writers.h"
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 #include "lib/model/manifest/derived.h"
 

@@ -388,25 +388,6 @@ bool held_is_slow(const struct planning *planning, const char *machine);
 /* Refuses a plan that replaces or gives up a slot that must stay. Call it after all placing. */
 void held_check(struct planning *planning);
 
-/* --- stuck.c */
-
-/* Keeps a slot as it is, whatever its state. `stays` and `hint` may be NULL. */
-void stuck_keep(struct placing *placing, const struct slot *slot, const char *stays,
-		const char *hint);
-/* For a relocation: keeps a slot unless it is in the plan, and marks it if it does not run. */
-void stuck_keep_one(struct placing *placing, const struct slot *slot);
-/* Calls stuck_keep_one() for every committed slot. */
-void stuck_keep_rest(struct planning *planning);
-/* Whether `placement` is unchanged or allows the slot's machine. */
-bool stuck_placement_holds(const struct placing *placing, const struct slot *slot);
-/* Whether a deploy keeps the slot because held_why() has a reason, and nothing of it changes. */
-bool stuck_is_held(const struct placing *placing, const struct slot *slot);
-/* For a deploy: keeps a slot that no machine is eligible for, or replaces it on its machine. If
- * neither is possible, adds a refusal and returns false. */
-bool stuck_plan(struct placing *placing, const struct slot *slot);
-/* Warns about services that start while a service that they depend on does not run. */
-void stuck_warn(struct planning *planning);
-
 /* --- diff.c */
 
 /* Fills the plan's `differences`. Call it before placing any slot. */

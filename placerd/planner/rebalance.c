@@ -5,6 +5,7 @@
  * while a step improves the spread. Then it moves the difference, so no slot moves in vain. */
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 #include "lib/model/rules/bound.h"
 

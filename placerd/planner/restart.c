@@ -1,5 +1,6 @@
 /* Restart (pure): plans a new instance for each slot of some services, on the same machine. */
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 /* A slot restarts where it is, also on a draining machine. */
 static void restart_slot(struct placing *placing, const struct slot *slot)

@@ -2,6 +2,7 @@
 #include "placerd/planner/addresses.h"
 #include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 #include "lib/model/rules/mounts.h"
 

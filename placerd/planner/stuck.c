@@ -1,6 +1,7 @@
 /* Stuck (pure): keeps the slots that cannot move or do not run, so that they do not block the rest
  * of their namespace. */
 #include "placerd/planner/relocation.h"
+#include "placerd/planner/stuck.h"
 
 void stuck_keep(struct placing *placing, const struct slot *slot, const char *stays,
 		const char *hint)

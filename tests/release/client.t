@@ -17,7 +17,7 @@ new() {
 }
 
 derived_keys() { # derived_keys old|new
-	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|compose_networks|follow_addresses|sticky)"' | sort -u | xargs
+	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|compose_networks|follow_addresses|overlap|sticky)"' | sort -u | xargs
 }
 
 branch_secrets() {
@@ -55,7 +55,7 @@ lab_stop
 
 lab_start 'this tree starts' "$TESTED"
 printf '    expose: [8080]\n    depends_on: [db]\n  db: {image: any, restart: always, stop_grace_period: 1s}\n' >>"$work/shop/compose.yaml"
-KEYS='check_from_image check_interval check_ports check_retries fail_fast follow_addresses sticky'
+KEYS='check_from_image check_interval check_ports check_retries fail_fast follow_addresses overlap sticky'
 ok 'it deploys the project, with a further service' new deploy
 is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
 run new deploy --namespace staging

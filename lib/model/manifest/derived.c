@@ -168,15 +168,13 @@ static bool has_same_basis(const json_t *was, const json_t *is, const char *basi
 	return is && (old == new || json_equal(old, new));
 }
 
-/* A client that has sent a derived key has translated a file itself. It knows the keys of the
- * features before FEATURE_DERIVED, and has omitted those that the file no longer causes. */
-static json_t *inherit(json_t *requested, const struct manifest *committed)
+/* Adds to `values` the committed keys of the features from `first` on, where their basis is
+ * unchanged and the request lacks them. */
+static void inherit(json_t *requested, const struct manifest *committed, enum feature first,
+		    json_t *values)
 {
 	_cleanup_json_ json_t *stored = codec_encode(&manifest_schema, committed);
 	_cleanup_json_ json_t *before = derived_split(committed->derived, stored);
-	_cleanup_json_ json_t *values =
-		derived_split(committed->derived, requested) ?: json_object();
-	const enum feature first = json_object_size(values) ? FEATURE_DERIVED : FEATURE_NONE + 1;
 	const char *service = NULL, *path = NULL;
 	json_t *keys = NULL, *value = NULL;
 
@@ -184,16 +182,28 @@ static json_t *inherit(json_t *requested, const struct manifest *committed)
 		json_object_foreach (keys, path, value) {
 			_cleanup_free_ char *name = name_of(service, path);
 			const struct derivable_key *key = row_of(name);
+			const json_t *is = derived_service_of(requested, service);
 
-			if (key->feature < first ||
-			    !has_same_basis(derived_service_of(stored, service),
-					    derived_service_of(requested, service), key->basis))
+			if (key->feature < first || json_object_get(is, path) ||
+			    !has_same_basis(derived_service_of(stored, service), is, key->basis))
 				continue;
 			if (!json_object_get(values, service))
 				json_object_set_new(values, service, json_object());
 			json_object_set(json_object_get(values, service), path, value);
 		}
-	return json_object_size(values) ? steal(values) : NULL;
+}
+
+/* Returns the first feature whose keys the client does not know, or FEATURE_END. A client that has
+ * sent a derived key has translated a file itself, and has omitted the keys that it knows and the
+ * file no longer causes. Every translation with FEATURE_ALIKE has a key of that feature. */
+static enum feature first_unknown(const struct manifest *requested, bool has_sent_key)
+{
+	_cleanup_(strv_freep) char **alike =
+		select_names(requested->derived, FEATURE_ALIKE, FEATURE_ALIKE);
+
+	if (!requested->derived)
+		return has_sent_key ? FEATURE_DERIVED : FEATURE_NONE + 1;
+	return has_sent_key && !alike ? FEATURE_ALIKE : FEATURE_END;
 }
 
 char **derived_omitted(const struct manifest *requested, const struct manifest *completed)
@@ -208,13 +218,16 @@ json_t *derived_choose(const struct manifest *requested, const struct manifest *
 {
 	_cleanup_(strv_freep) char **names =
 		select_names(requested->derived, FEATURE_NONE + 1, FEATURE_END);
-	const bool inherits = !requested->derived && committed && strv_count(committed->derived);
-	_cleanup_json_ json_t *json = NULL;
+	const bool may_inherit = committed && strv_count(committed->derived);
+	_cleanup_json_ json_t *json = NULL, *values = NULL;
 
-	if (!names && !inherits)
+	if (!names && (requested->derived || !may_inherit))
 		return NULL;
 	json = codec_encode(&manifest_schema, requested);
-	return inherits ? inherit(json, committed) : derived_split(names, json);
+	values = derived_split(names ?: committed->derived, json) ?: json_object();
+	if (may_inherit)
+		inherit(json, committed, first_unknown(requested, json_object_size(values)), values);
+	return json_object_size(values) ? steal(values) : NULL;
 }
 
 /* --- the rows; `at` is the address of a `struct manifest *`, which may be NULL */

@@ -1,6 +1,6 @@
 /* Keeps the ports closed that an older version has left closed, because an upgrade must open none.
  */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 #include "lib/model/gateway/route.h"
 

@@ -45,6 +45,8 @@ static bool has_own_order(const struct compose_service *s)
 void overlap_translate(struct compose *c)
 {
 	struct search search = { MAP_INIT, MAP_INIT };
+	struct compose_service last = { .to = NULL };
+	bool has_key = false;
 
 	order_map_names(c, &search.names);
 	NODE_EACH (service, node_get(c->project, "services")) {
@@ -56,10 +58,17 @@ void overlap_translate(struct compose *c)
 	NODE_EACH (service, node_get(c->project, "services")) {
 		const struct compose_service s = compose_service(c, service);
 
-		if (s.to && !has_own_order(&s))
-			compose_put(s.to, "overlap", service,
-				    map_get(&search.upstreams, s.to->key) ? "stateless" : "http");
+		if (s.to)
+			last = s;
+		if (!s.to || has_own_order(&s))
+			continue;
+		compose_put(s.to, "overlap", service,
+			    map_get(&search.upstreams, s.to->key) ? "stateless" : "http");
+		has_key = true;
 	}
+	/* Without any key of this feature, placerd would take the project for an older client's. */
+	if (!has_key && last.to)
+		remembered_mark(&last);
 	map_clear_borrowed(&search.names);
 	map_clear_borrowed(&search.upstreams);
 }

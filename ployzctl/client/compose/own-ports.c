@@ -1,5 +1,5 @@
 /* Decides which of a service's `ports` the lists `routes` and `publish` of `x-ployz` replace. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 /* An item names a port by its number, which means TCP, or by its name. */
 static bool leads_to(const struct compose_service *s, const struct node *item,

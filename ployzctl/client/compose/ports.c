@@ -1,5 +1,5 @@
 /* Decides whether a published port becomes a route of every gateway, or a port of one machine. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 /* Databases, caches and queues, which often trust whoever can connect. */
 static char *const private_ports[] = { "1433", "1521",	"2181",	 "2379",  "3306", "4222",
@@ -15,58 +15,6 @@ static const char *const shared_ports[][2] = {
 static char *const mail_ports[] = { "25", "110", "143", "465", "587", "993", "995", NULL };
 #define SSH_PORT "22"
 #define ANSWER_TIMEOUT "1h" /* Compose has no limit, and the gateway's default is 5 minutes */
-
-const char *ports_protocol(const struct node *port)
-{
-	const char *protocol = compose_text(port, "protocol") ?: "tcp";
-
-	return strcasecmp(protocol, "tcp") == 0	  ? "tcp"
-	       : strcasecmp(protocol, "udp") == 0 ? "udp"
-						  : protocol;
-}
-
-const char *ports_name(const struct compose_service *s, const struct node *number,
-		       const char *protocol)
-{
-	const char *name = compose_name(s->compose,
-					compose_print(s->compose, "%s-%s", protocol, number->text));
-	const struct node *own = compose_at(s->from, COMPOSE_OWN "/ports");
-	struct node *port = node_new(number, NODE_MAP);
-
-	for (size_t i = 0; node_item(own, i) && own->type == NODE_MAP && i < MANIFEST_MAX_LIST; i++)
-		if (streq(compose_text(own->items[i], "port"), number->text) &&
-		    streq(ports_protocol(own->items[i]), protocol))
-			return own->items[i]->key;
-	compose_copy(port, "port", number);
-	compose_put(port, "protocol", number, protocol);
-	return node_set(node_make(s->to, "ports", NODE_MAP), name, port)->key;
-}
-
-struct node *ports_route(const struct compose_service *s, const char *kind, const struct node *at,
-			 const struct node *number)
-{
-	struct node *item = node_add(node_make(s->to, "routes", NODE_LIST), node_new(at, NODE_MAP));
-	struct node *route = node_make(item, kind, NODE_MAP);
-
-	compose_put(route, "port", at, ports_name(s, number, "tcp"));
-	return route;
-}
-
-const struct node *ports_guess(const struct compose_service *s, const struct node *at)
-{
-	const struct node *exposed = node_item(node_get(s->from, "expose"), 0);
-	const struct node *target = compose_at(node_item(node_get(s->from, "ports"), 0), "target");
-
-	if (node_text(exposed))
-		return compose_split(exposed, exposed->text, '/')->items[0];
-	if (!target)
-		compose_warn(
-			s->compose, at,
-			"service %s names no port, so its route leads to port 80; for another, "
-			"write `expose: [8080]`",
-			s->from->key);
-	return target ?: node_string(at, "80");
-}
 
 static bool publishes(const struct compose_service *s, const char *number, const char *protocol)
 {

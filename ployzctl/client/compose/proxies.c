@@ -1,6 +1,6 @@
 /* Replaces the proxies that configure themselves from one engine with routes: Traefik, nginx-proxy
  * and caddy-docker-proxy. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 #include <ctype.h>
 

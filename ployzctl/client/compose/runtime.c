@@ -1,5 +1,5 @@
 /* Translates how a service runs: its restarts, health check, limits, placement and confinement. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 #define SECOND_USEC 1000000ULL
 #define HOUR_USEC (3600 * SECOND_USEC)

@@ -1,5 +1,5 @@
 /* Makes routes from the labels for Traefik. What may restrict access is translated or refused. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 #include <ctype.h>
 

@@ -1,6 +1,6 @@
 /* Makes a manifest of a project: runs the other stages, applies `x-ployz`, and decides what depends
  * on the complete services. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/ports.h"
 
 #include "lib/model/manifest/derived.h"
 #include "lib/model/rules/mounts.h"

@@ -40,7 +40,7 @@ access() {
 }
 named() {
 	deploy_project named <<END
-  init: {<<: *all, restart: 'no', user: root, entrypoint: [busybox, chown, '1000:1000', /bin2], command: [], volumes: ['$1:/bin2']}
+  init: {<<: *all, restart: 'no', user: '0', entrypoint: [busybox, chown, '1000:1000', /bin2], command: [], volumes: ['$1:/bin2']}
   db: {<<: *all, entrypoint: [sleep, '9000'], command: [], volumes: ['$1:/bin'], depends_on: {init: {condition: service_completed_successfully}}}
 volumes: {$1: {name: $2}}
 END

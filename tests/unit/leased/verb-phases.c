@@ -69,6 +69,7 @@ static const struct example {
 	{ "a new image for `web`", { FIRST, { "deploy", SHOP("2", "1"), NOTHING } } },
 	{ "the first one, with the driver btrfs",
 	  { { "deploy", MANIFEST("shop", DB("1", "") "," WEB("1", ""), DATA("'driver':'btrfs'")), NOTHING } } },
+	{ "the first one, with a volume that two services share", { { "deploy", WORKER("1"), NOTHING } } },
 	{ "new images, with `snapshot: before-deploy`",
 	  { { "deploy", SNAPSHOTS("1"), NOTHING }, { "deploy", SNAPSHOTS("2"), NOTHING } } },
 	{ "a service that stops first, behind a proxy with `follow_addresses`",

@@ -93,6 +93,33 @@ static void test_choice(void)
 	}
 }
 
+static void test_later_feature(void)
+{
+	static const struct {
+		const char *name, *keys, *names, *chosen;
+	} rows[] = {
+		{ "0.4.0 keeps a key that it does not know", NO_LABEL, "['web.ready.fail_fast']",
+		  "{'web':{'ready.fail_fast':true,'overlap':'http'}}" },
+		{ "  unless its basis has changed", ",'ready':{'fail_fast':true}",
+		  "['web.ready.fail_fast']", FIRST },
+		{ "a written key stays as it is", NO_LABEL ",'overlap':'stateless'",
+		  "['web.ready.fail_fast']", FIRST },
+		{ "this client has omitted it", NO_LABEL ",'remembered':{'format':'1'}",
+		  "['web.remembered']", "{'web':{'remembered':{'format':'1'}}}" },
+		{ "a manifest inherits nothing", NO_LABEL, "[]", "null" },
+	};
+	_cleanup_(manifest_freep) struct manifest *committed =
+		requested(NO_LABEL ",'overlap':'http'", "['web.ready.fail_fast','web.overlap']");
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(manifest_freep) struct manifest *manifest =
+			requested(rows[i].keys, rows[i].names);
+		_cleanup_json_ json_t *chosen = derived_choose(manifest, committed);
+
+		is_json(chosen, rows[i].chosen, rows[i].name);
+	}
+}
+
 #define LATER "'later':[1,{'a':2}]"
 #define STORED(top, keys)                                                                 \
 	"{'namespace':'shop','revision':1,'number':1,'manifest':{'namespace':'shop'," top \
@@ -138,6 +165,7 @@ int main(void)
 {
 	test_release();
 	test_choice();
+	test_later_feature();
 	test_unknown();
 	return tap_done();
 }
