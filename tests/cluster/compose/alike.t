@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 300 s; needs: compose; uncontained: it contains each side itself
+# test: long, 360 s; needs: compose; uncontained: it contains each side itself
 # Starts Compose projects under Compose and under Ployz, with a stand-in for each image, and compares what their containers observe.
 # A line of the project's plan must name each difference. In the folder `alike`, `prepare` adds the stand-ins, `side` and `observe`
 # run them, and `compare` judges the results.

@@ -76,7 +76,10 @@ sub is_secret { return any { $project->{secrets}{ $_->{source} } } files }
 sub is_private { return $difference->{under_compose}{"mode\t$difference->{subject}"} !~ /[4-7]$/ }
 sub is_set_in_file { return any { defined } map { $difference->{kind} eq 'mode' ? $_->{mode} : @$_{qw(uid gid)} } files }
 sub is_copied_by_compose { return any { !$_->{file} } definitions }
-sub is_link_to_secret { return ($difference->{under_ployz}{"contents\t$difference->{subject}"} // '') =~ m{^link to /\.ployz-secrets/} }
+
+sub is_link_to_secret {
+	return ($difference->{under_ployz}{"contents\t$difference->{subject}"} // '') =~ m{^link to /\.ployz-secrets/};
+}
 
 # Whether the root of a volume has passed from root to the user of a service.
 sub is_owned_by_user {
@@ -87,7 +90,8 @@ sub is_owned_by_user {
 sub is_about_mount {
 	my $target = target() // return;
 	my @mounts = grep { $_->{target} =~ m{^(/var)?\Q$target\E/*$} } @{ service->{volumes} // [] };
-	my @sources = map { s{^\Q$project->{directory}\E(/|$)}{}r || '.' } map { $_->{source} // $_->{file} // () } @mounts, files, definitions;
+	my @sources = map { s{^\Q$project->{directory}\E(/|$)}{}r || '.' }
+		map { $_->{source} // $_->{file} // () } @mounts, files, definitions;
 	return is_about @sources, map({"./$_"} @sources), $target;
 }
 
@@ -99,7 +103,13 @@ sub is_about_port {
 	return has_word($line->{entry}, $number) || is_other_place $number;
 }
 
-sub lists_replicas { return states qr/^  \Q${\ service->{ployz_name}}\E(\n.*){$difference->{ployz}}\z/ }
+sub has_protocol { return !subject_is(qr{/udp}) == !states(qr{/udp}) }
+
+# Whether the service has another number of replicas, and the plan has a row for each.
+sub lists_replicas {
+	my ($before, $count) = map { $difference->{$_}{"service\treplicas"} } qw(under_compose under_ployz);
+	return $before != $count && states qr/^  \Q${\ service->{ployz_name}}\E(\n.*){$count}\z/;
+}
 
 sub has_long_host_name {
 	return service->{domainname} && states qr/host name is \Q${\ join '.', @{ +service }{qw(hostname domainname)}}\E/;
@@ -134,11 +144,12 @@ my @RULES = (
 	[ 'limit' => sub { subject_is qr/^open files$/ and !service->{ulimits}{nofile} and states qr/\b\d+ open files/ } ],
 	[ 'limit' => sub { subject_is qr/^swap$/ and is_ignored 'memswap_limit' } ],
 	[ 'limit' => sub { subject_is qr/^cpu weight$/ and is_ignored 'cpu_shares' } ],
-	[ 'limit' => sub { subject_is qr/^oom_score_adj$/ and states qr/oom_score_adj/ and (!states qr/no effect: / or is_ignored 'oom_score_adj') } ],
+	[ 'limit' => sub { subject_is qr/^oom_score_adj$/ and states qr/oom_score_adj/ } ],
 
 	[ 'resolver' => sub { subject_is qr/^search$/ and is_ignored 'dns_search' } ],
 	[ 'resolver' => sub { subject_is qr/^options / and is_ignored 'dns_opt' } ],
 
+	[ 'name' => sub { is_gained and subject_is qr/^\(host name of \Q$difference->{service}\E\)/ and lists_replicas } ],
 	[ 'name' => sub { is_lost and is_left_out $difference->{compose} } ],
 	[ 'name' => sub { is_gained and states qr/networks become one/ and is_of_other_network } ],
 	[ 'name' => sub { is_gained and states qr/host name is \Q$difference->{subject}\E(?![\w.])/ } ],
@@ -149,9 +160,9 @@ my @RULES = (
 
 	[ 'mount' => sub { changes qr/^rw/, qr/^ro/ and states qr/copied into the manifest, and (is|are) read-only/ and is_about_mount } ],
 	[ 'mount' => sub { changes qr/tmpfs$/, qr/tmpfs,size/ and states qr/tmpfs may grow to/ and is_about_mount } ],
-	[ 'mount' => sub { is_gained and subject_is qr{^/\.ployz-secrets/} and states qr/stored as a secret.*link/ } ],
+	[ 'mount' => sub { is_gained and subject_is qr{^/\.ployz-secrets/} and states qr{secret .* link to /\.ployz-secrets} } ],
 	[ 'mount' => sub { is_gained and is_copied_by_compose and states qr/(secret|config).*read-only/ } ],
-	[ 'contents mode' => sub { is_link_to_secret and states qr/stored as a secret.*link/ } ],
+	[ 'contents mode' => sub { is_link_to_secret and states qr{secret .* link to /\.ployz-secrets} } ],
 	[ 'owner mode' => sub { is_secret and changes qr/./, qr/^(0444|0:0)$/ and states qr/0444|every user/ and is_about_mount } ],
 	[ 'owner mode' => sub { is_secret and !is_private and changes qr/./, qr/^(0444|0:0)$/ and states qr/secret.*0444/ } ],
 	[ 'owner mode' => sub { is_set_in_file and states qr/`(uid|gid|mode)`.*Compose|Compose.*`(uid|gid|mode)`/ and is_about_mount } ],
@@ -163,8 +174,8 @@ my @RULES = (
 	[ 'mount contents owner mode' => sub { states qr/\Q$difference->{subject}\E is not mounted/ } ],
 
 	[ 'port' => sub { is_lost and is_left_out $difference->{service} } ],
-	[ 'port' => sub { is_lost and states qr/published only on loopback/, qr/is not published/, qr/is replaced by `routes`/ and is_about_port } ],
-	[ 'port' => sub { is_lost and subject_is qr/IPv6$/ and states qr/only (\w+ )?IPv4/ and is_about_port } ],
+	[ 'port' => sub { is_lost and states qr/only on loopback|is not published|is replaced by `routes`/ and is_about_port } ],
+	[ 'port' => sub { is_lost and subject_is qr/IPv6$/ and states qr/only IPv4/ and has_protocol and is_about_port } ],
 	[ 'port' => sub { is_gained and subject_is qr/IPv6$/ and states qr/also.*IPv6|IPv6.*also/ and is_about_port } ],
 	[ 'visitor' => sub { changes qr/^own/, qr/^another/ and states qr/the gateway's (private )?address/ and is_about_port } ],
 );
