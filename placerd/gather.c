@@ -168,16 +168,16 @@ static void list_images(struct gathering *g)
 	const struct takeover *takeover = g->request->takeover;
 
 	for (size_t i = 0; i < manifest->n_services; i++) {
-		const char *name = manifest->services[i].name;
-		const char *pinned = pairs_get(&g->request->digests, name);
-		const struct head_service *committed = own ? head_service(own->head, name) : NULL;
+		const char *pinned = pairs_get(&g->request->digests, manifest->services[i].name);
 
 		strv_push_unique(&g->images, xstrdup(manifest->services[i].image));
 		if (pinned)
 			strv_push_unique(&g->images, xstrdup(pinned));
-		if (committed && committed->digest)
-			strv_push_unique(&g->images, xstrdup(committed->digest));
 	}
+	/* A renamed service keeps the image of its predecessor. */
+	for (size_t i = 0; own && i < own->head->n_services; i++)
+		if (own->head->services[i].digest)
+			strv_push_unique(&g->images, xstrdup(own->head->services[i].digest));
 	for (size_t i = 0; takeover && i < takeover->n_containers; i++) {
 		strv_push_unique(&g->images, xstrdup(takeover->containers[i].image));
 		strv_push_unique(&g->images, xstrdup(takeover->containers[i].digest));

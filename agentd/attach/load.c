@@ -86,6 +86,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(load, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
+	naming_note_move(&load->client->agentd->image_ids, NULL, load->name, NULL);
 	old_images_note_needed(load->client->agentd->old_images, seen->digest, load->name, true);
 	close(fd_steal(&load->file));
 	r = stored_flush(load->client->agentd, load->name, on_flushed, load, &load->flush);

@@ -32,10 +32,12 @@ void image_lookup_cancel(struct image_lookup *lookup)
 
 static void finish(struct image_lookup *lookup, const struct engine_answer *answer)
 {
+	const struct image_ids *ids = &lookup->agentd->image_ids;
+
 	lookup->request = NULL;
 	if (lookup->seen)
-		lookup->seen->passed_over =
-			naming_is_passed_over(&lookup->agentd->image_ids, lookup->ns, lookup->seen);
+		lookup->seen->passed_over = naming_is_passed_over(ids, lookup->ns, lookup->seen) ||
+					    naming_is_foreign(ids, lookup->ns, lookup->seen);
 	lookup->fn(answer, lookup->seen, lookup->userdata);
 	image_lookup_cancel(lookup);
 }

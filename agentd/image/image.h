@@ -49,6 +49,8 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 void images_forget(struct images *images, const char *ns);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
+/* Takes an image event of the engine. A tag that a user pulls or gives holds for all namespaces. */
+void images_take_event(struct images *images, const json_t *event);
 
 /* --- stored.c: lists and deletes the engine's images */
 #define STORED_FLUSH_USEC (60 * 1000000ull)
@@ -121,6 +123,15 @@ void naming_note_use(struct image_ids *ids, const char *ns, const char *name, co
 void naming_note_passed_over(struct image_ids *ids, const char *ns, const struct image_seen *named);
 bool naming_is_passed_over(const struct image_ids *ids, const char *ns,
 			   const struct image_seen *named);
+/* These record the beginning and the end of a pull by tag, which `ns` has asked for. The tag has
+ * meant `before`, and now means `after`. Each of the three may be NULL. */
+void naming_note_pull(struct image_ids *ids, const char *name, const char *before);
+void naming_note_result(struct image_ids *ids, const char *ns, const char *name, const char *before,
+			const char *after);
+/* Records that the image gets the tag for `ns`, or for all namespaces if that is NULL. */
+void naming_note_move(struct image_ids *ids, const char *ns, const char *name, const char *digest);
+/* Whether the image has its tag only at the request of other namespaces. */
+bool naming_is_foreign(const struct image_ids *ids, const char *ns, const struct image_seen *named);
 
 /* --- origin-judge.c (pure): whether a pull may go to a registry in the cluster */
 struct origin {

@@ -41,6 +41,7 @@ struct image_job {
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* the name or reference being pulled */
+	char *before;	     /* the id that `image` meant here when the job began, or NULL */
 	char *not_pulled;    /* why it is copied instead, or NULL */
 	struct image_seen *seen;
 	char **places; /* the names and ids under which the engine may already have the image */
@@ -61,7 +62,8 @@ struct image_job {
 
 struct images {
 	struct agentd *agentd;
-	struct map jobs; /* <ns>/<deploy>/<pull>/<image> */
+	struct map jobs;     /* <ns>/<deploy>/<pull>/<image> */
+	uint64_t asked_usec; /* when the last request ended that may have moved a tag; wall clock */
 };
 
 static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
@@ -102,6 +104,9 @@ static void job_free(void *p)
 	struct image_job *job = p;
 
 	answer_call(job);
+	if (job->request || job->pulling)
+		job->images->asked_usec = time_now_usec();
+	free(job->before);
 	timer_free(job->answer);
 	image_lookup_cancel(job->lookup);
 	origin_check_free(job->check);
@@ -198,6 +203,7 @@ struct images *images_new(struct agentd *agentd)
 	struct images *images = xcalloc(1, sizeof(*images));
 
 	images->agentd = agentd;
+	images->asked_usec = time_now_usec();
 	agentd->uses_image = uses_image;
 	return images;
 }
@@ -205,6 +211,29 @@ struct images *images_new(struct agentd *agentd)
 void images_forget(struct images *images, const char *ns)
 {
 	forget_jobs(images, ns, NULL);
+}
+
+/* The events of agentd's own requests may arrive late, so their time is compared. Docker has the
+ * name of a pulled image in place of its id. */
+void images_take_event(struct images *images, const json_t *event)
+{
+	const char *action = NULL, *id = NULL, *name = NULL;
+	json_int_t time_nsec = 0;
+
+	if (json_unpack((json_t *)event, "{s:s, s:I, s:{s:s, s:{s:s}}}", "Action", &action,
+			"timeNano", &time_nsec, "Actor", "ID", &id, "Attributes", "name",
+			&name) < 0 ||
+	    !(streq(action, "pull") || streq(action, "tag")) ||
+	    time_nsec / 1000 <= (json_int_t)images->asked_usec)
+		return;
+	for (struct map_item *i = NULL; (i = map_next(&images->jobs, i));) {
+		const struct image_job *job = i->value;
+
+		if (job->request || job->pulling)
+			return;
+	}
+	naming_note_move(&images->agentd->image_ids, NULL, !*id || image_may_be_id(id) ? name : id,
+			 NULL);
 }
 
 static void report(struct image_job *job, const char *message)
@@ -270,7 +299,11 @@ static void ready(struct image_job *job)
 
 static void ready_named(struct image_job *job)
 {
-	naming_note_use(&job->images->agentd->image_ids, job->ns, job->name, job->seen->digest);
+	struct image_ids *ids = &job->images->agentd->image_ids;
+
+	naming_note_use(ids, job->ns, job->name, job->seen->digest);
+	if (!job->ns)
+		naming_note_move(ids, NULL, job->name, NULL);
 	ready(job);
 }
 
@@ -279,6 +312,7 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 	struct image_job *job = userdata;
 
 	job->request = NULL;
+	job->images->asked_usec = time_now_usec();
 	if (engine_ok(answer))
 		ready_named(job);
 	else
@@ -301,6 +335,7 @@ static void name_it(struct image_job *job)
 	struct engine *engine = job->images->agentd->engine;
 	_cleanup_free_ char *path = naming_tag_path(engine, job->seen->digest, job->name);
 
+	naming_note_move(&job->images->agentd->image_ids, job->ns, job->name, job->seen->digest);
 	engine_ask(engine, "POST", path, NULL, ENGINE_USEC, on_named, job, &job->request);
 }
 
@@ -567,6 +602,14 @@ static void copy(struct image_job *job)
 
 /* --- from a registry */
 
+/* A job that wants a certain image has not asked for another one that its tag may bring. */
+static void note_result(const struct image_job *job, const struct image_seen *seen)
+{
+	if (naming_is_tag(job->fetched))
+		naming_note_result(&job->images->agentd->image_ids, job->wanted ? NULL : job->ns,
+				   job->fetched, job->before, seen ? seen->digest : NULL);
+}
+
 static void not_pulled(struct image_job *job, const char *why)
 {
 	char *reason;
@@ -595,6 +638,8 @@ static void on_inspected_after(const struct engine_answer *answer, const struct 
 	_cleanup_free_ char *why = NULL;
 
 	job->lookup = NULL;
+	if (seen)
+		note_result(job, seen);
 	if (!seen) {
 		not_pulled(job, job->layers.error ? job->layers.error : answer->message);
 	} else if ((job->wanted ? is_image(job, seen, job->wanted) : by_name) ||
@@ -642,11 +687,14 @@ static void on_pulled(const struct http_answer *answer, void *userdata)
 	const char *message = json_string_value(json_object_get(json, "message"));
 
 	job->pulling = NULL;
+	job->images->asked_usec = time_now_usec();
 	timer_disarm(job->idle);
 	timer_disarm(job->room);
 	if (job->line.size)
 		pull_line(&job->layers, job->line.text, job->line.size);
 	strbuf_clear(&job->line);
+	if (answer->error >= 0 && (answer->status >= 300 || job->layers.error))
+		note_result(job, NULL);
 	if (answer->error < 0)
 		not_pulled(job, answer->text);
 	else if (answer->status >= 300 || job->layers.error)
@@ -721,6 +769,8 @@ static void ask_engine(struct image_job *job)
 	job->room_before = disk_room_at(agentd->engine->root, claim_of(job));
 	arm_room(job, watch_room);
 	timer_arm(job->idle, PULL_IDLE_USEC);
+	if (naming_is_tag(job->fetched))
+		naming_note_pull(&agentd->image_ids, job->fetched, job->before);
 	engine_http(agentd->engine, path, &options, NULL, &job->pulling);
 }
 
@@ -781,7 +831,11 @@ static void on_local(const struct engine_answer *answer, const struct image_seen
 	const char *asked = job->places[job->place++];
 
 	job->lookup = NULL;
-	if (seen && runs_here(job, seen) && (!job->wanted || is_image(job, seen, job->wanted)))
+	if (seen && job->place == 1)
+		job->before = xstrdup(seen->digest);
+	if (job->pull == PULL_ALWAYS && !job->wanted)
+		pull(job, job->image);
+	else if (seen && runs_here(job, seen) && (!job->wanted || is_image(job, seen, job->wanted)))
 		take(job, seen, job->place == 1);
 	else if (!seen && answer->status != 404)
 		fail(job, xasprintf("cannot inspect image %s: %s", asked, answer->message));
@@ -806,8 +860,6 @@ static void start(struct image_job *job)
 	if (job->wanted && !image_is_id(job->wanted))
 		fail(job, xasprintf("cannot use image %s: '%.80s' is not an image id", job->name,
 				    job->wanted));
-	else if (job->pull == PULL_ALWAYS && !job->wanted)
-		pull(job, job->image);
 	else
 		inspect(job, job->image, on_local);
 }

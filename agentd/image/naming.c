@@ -142,3 +142,78 @@ bool naming_is_older(const struct image_ids *ids, const struct image_seen *named
 		return named->built_ms < seen->built_ms;
 	return streq(named->digest, image_ids_local(ids, NULL, key));
 }
+
+/* --- for which namespaces a tag has moved */
+
+#define KEY_MOVED "!^"	 /* the image to which a namespace has moved the tag */
+#define KEY_PULLING "!~" /* what the tag meant before a pull whose result is not recorded */
+#define KEY_ASKED "^"	 /* the image that this namespace has asked for */
+
+/* All spellings of a tag have the same key. */
+static char *tag_key(const char *kind, const char *name)
+{
+	static const char *const defaults[] = { "index.docker.io/", "docker.io/", "library/" };
+	_cleanup_free_ char *repository = NULL, *tag = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(defaults); i++)
+		if (str_starts(name, defaults[i]))
+			name += strlen(defaults[i]);
+	image_split(name, &repository, &tag);
+	return xasprintf("%s%s:%s", kind, repository, tag);
+}
+
+/* A NULL value removes the entry. */
+static void remember_tag(struct image_ids *ids, const char *ns, const char *kind, const char *name,
+			 const char *value)
+{
+	_cleanup_free_ char *key = tag_key(kind, name);
+
+	remember(ids, ns, key, value ?: key);
+}
+
+static const char *recall_tag(const struct image_ids *ids, const char *ns, const char *kind,
+			      const char *name)
+{
+	_cleanup_free_ char *key = tag_key(kind, name);
+	const char *value = image_ids_local(ids, ns, key);
+
+	return value == key ? NULL : value;
+}
+
+void naming_note_pull(struct image_ids *ids, const char *name, const char *before)
+{
+	if (!recall_tag(ids, NULL, KEY_PULLING, name))
+		remember_tag(ids, NULL, KEY_PULLING, name, before ?: "none");
+}
+
+void naming_note_result(struct image_ids *ids, const char *ns, const char *name, const char *before,
+			const char *after)
+{
+	const char *earliest = recall_tag(ids, NULL, KEY_PULLING, name) ?: before;
+
+	if (after && !(streq(earliest, after) && streq(before, after)))
+		remember_tag(ids, NULL, KEY_MOVED, name, after);
+	if (after && ns)
+		remember_tag(ids, ns, KEY_ASKED, name, after);
+	remember_tag(ids, NULL, KEY_PULLING, name, NULL);
+}
+
+void naming_note_move(struct image_ids *ids, const char *ns, const char *name, const char *digest)
+{
+	remember_tag(ids, NULL, KEY_MOVED, name, ns ? digest : NULL);
+	if (ns)
+		remember_tag(ids, ns, KEY_ASKED, name, digest);
+	else
+		remember_tag(ids, NULL, KEY_PULLING, name, NULL);
+}
+
+bool naming_is_foreign(const struct image_ids *ids, const char *ns, const struct image_seen *named)
+{
+	const char *name = named->image, *before = recall_tag(ids, NULL, KEY_PULLING, name);
+
+	if (!ns || !naming_is_tag(name) ||
+	    streq(recall_tag(ids, ns, KEY_ASKED, name), named->digest))
+		return false;
+	return streq(recall_tag(ids, NULL, KEY_MOVED, name), named->digest) ||
+	       (before && !streq(before, named->digest));
+}

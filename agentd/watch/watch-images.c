@@ -25,27 +25,36 @@ static void invalidate_all(struct image_watch *watch)
 		((struct watched_image *)i->value)->known = false;
 }
 
-static enum http_flow on_event(_unused_ int status, _unused_ const char *data, _unused_ size_t size,
-			       void *userdata)
+static enum http_flow on_event(_unused_ int status, const char *data, size_t size, void *userdata)
 {
-	invalidate_all(userdata);
+	struct agentd *agentd = userdata;
+	_cleanup_free_ char *text = xstrndup(data, size);
+	_cleanup_(strv_freep) char **lines = strv_split(text, "\n");
+
+	invalidate_all(&agentd->image_watch);
+	for (char **line = lines; line && *line; line++) {
+		_cleanup_json_ json_t *event = json_bounded(*line, strlen(*line), 0, NULL);
+
+		images_take_event(agentd->images, event);
+	}
 	return HTTP_GO_ON;
 }
 
 static void on_events_end(_unused_ const struct http_answer *answer, void *userdata)
 {
-	struct image_watch *watch = userdata;
+	struct agentd *agentd = userdata;
 
-	watch->events = NULL;
-	invalidate_all(watch);
+	agentd->image_watch.events = NULL;
+	invalidate_all(&agentd->image_watch);
 }
 
-static void follow_events(struct engine *engine, struct image_watch *watch)
+static void follow_events(struct agentd *agentd)
 {
 	_cleanup_free_ char *filters = http_escape("{\"type\":[\"image\"]}", NULL);
 	_cleanup_free_ char *path = xasprintf("/events?filters=%s", filters);
 
-	engine_stream(engine, "GET", path, NULL, on_event, on_events_end, watch, &watch->events);
+	engine_stream(agentd->engine, "GET", path, NULL, on_event, on_events_end, agentd,
+		      &agentd->image_watch.events);
 }
 
 static void on_inspected(const struct engine_answer *answer, void *userdata)
@@ -107,7 +116,7 @@ void image_watch_poll(struct agentd *agentd)
 	seen_file_load(&watch->seen, agentd, "seen-images");
 	facts_each(agentd->facts, mark_used, watch);
 	if (!watch->events && watch->images.count)
-		follow_events(agentd->engine, watch);
+		follow_events(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&watch->images, i));) {
 		struct watched_image *image = i->value;
 

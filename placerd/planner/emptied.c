@@ -130,11 +130,11 @@ static void check_mount(const struct placing *placing, const struct mount *mount
 {
 	const struct plan_input *input = placing->planning->input;
 	const bool fresh = is_new(placing->planning, mount->volume);
+	const bool pins = input->digests && pairs_get(input->digests, placing->service->name);
 
 	/* The way back from such a deploy leaves its volume, and the file still has the mistake. A
 	 * rollback, which pins its images, is that way back. */
-	if (!fresh &&
-	    (placing->pinned || !input->before || services_mount(input->before, mount->volume)))
+	if (!fresh && (pins || !input->before || services_mount(input->before, mount->volume)))
 		return;
 	if (fresh && (!input->before || !input->head->n_services))
 		check_unused_volumes(placing, mount);

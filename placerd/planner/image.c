@@ -58,14 +58,14 @@ bool image_is_pulled(const struct placing *placing)
 	       strv_contains(placing->planning->input->pull, placing->service->name);
 }
 
-/* No machine has the name, as after a failover, and the registry may have another version under it.
- * The name is resolved again only if nothing can provide the committed image. */
+/* No machine has the name for this namespace, as after a failover, and the registry may have
+ * another version under it. The name is resolved again only if nothing can provide the committed
+ * image. */
 static void keep_committed(struct placing *placing)
 {
-	if (!placing->before || !placing->head->digest ||
-	    !streq(placing->before->image, placing->service->image))
+	placing->pinned = newest_in_use(placing);
+	if (!placing->pinned)
 		return;
-	placing->pinned = placing->head->digest;
 	find_pinned(placing);
 	if (placing->source || placing->reference)
 		return;

@@ -40,6 +40,9 @@ bool image_is_lost(const struct placing *placing, const struct host *host);
 
 /* --- newest.c */
 
+/* Returns the id (borrowed) that the service, or else another one of its namespace, has committed
+ * under the service's image name; or NULL. */
+const char *newest_in_use(const struct placing *placing);
 /* Returns the machine on which the service's image name means the build to run, or NULL. Sets
  * *ret_older if that is older than the committed build, and nobody has asked for it. */
 const struct host *newest_find(const struct placing *placing, bool *ret_older);

@@ -6,7 +6,8 @@
 struct choice {
 	const struct placing *placing;
 	struct build committed;
-	bool by_time; /* every agentd that has the name reports the time of the build */
+	const char *in_use; /* as from newest_in_use() */
+	bool by_time;	    /* every agentd that has the name reports the time of the build */
 };
 
 static void choice_clear(struct choice *choice)
@@ -58,7 +59,31 @@ static bool is_renamed(const struct choice *choice, const struct host *host)
 	       !build_has(&choice->committed, seen->digest);
 }
 
-#define RANKS 5
+const char *newest_in_use(const struct placing *placing)
+{
+	const struct plan_input *input = placing->planning->input;
+	const char *name = placing->service->image;
+
+	if (placing->before && streq(placing->before->image, name))
+		return placing->head->digest;
+	for (size_t i = 0; input->before && input->head && i < input->before->n_services; i++) {
+		const struct service *other = &input->before->services[i];
+		const struct head_service *head = head_service(input->head, other->name);
+
+		if (head && head->digest && streq(other->image, name))
+			return head->digest;
+	}
+	return NULL;
+}
+
+/* Whether the build would change the namespace's version without its request. */
+static bool is_unasked(const struct choice *choice, const struct image_seen *seen)
+{
+	return seen->passed_over && choice->in_use && !streq(seen->digest, choice->in_use) &&
+	       !build_has(&choice->committed, seen->digest);
+}
+
+#define RANKS 6
 
 /* Higher values win, from left to right. Reproducible builds all claim the same time. */
 static void rank(const struct choice *choice, const struct host *host, int64_t ret[RANKS])
@@ -66,12 +91,13 @@ static void rank(const struct choice *choice, const struct host *host, int64_t r
 	const struct placing *placing = choice->placing;
 	const struct image_seen *seen = build_named(placing, host);
 
-	ret[0] = is_usable(placing, seen);
-	ret[1] = choice->by_time ? seen->built_ms
+	ret[0] = !is_unasked(choice, seen);
+	ret[1] = is_usable(placing, seen);
+	ret[2] = choice->by_time ? seen->built_ms
 				 : streq(id_of(host), placing->planning->input->self);
-	ret[2] = choice->by_time && is_renamed(choice, host);
-	ret[3] = choice->by_time ? seen->tagged_ms : 0;
-	ret[4] = build_has(&choice->committed, seen->digest);
+	ret[3] = choice->by_time && is_renamed(choice, host);
+	ret[4] = choice->by_time ? seen->tagged_ms : 0;
+	ret[5] = build_has(&choice->committed, seen->digest);
 }
 
 static const struct host *best(const struct choice *choice)
@@ -140,7 +166,9 @@ const struct host *newest_find(const struct placing *placing, bool *ret_older)
 {
 	const struct image_seen committed = { .digest = placing->head ? placing->head->digest
 								      : NULL };
-	_cleanup_(choice_clear) struct choice choice = { .placing = placing, .by_time = true };
+	_cleanup_(choice_clear) struct choice choice = { .placing = placing,
+							 .in_use = newest_in_use(placing),
+							 .by_time = true };
 	const struct host *host;
 
 	build_find(placing, &committed, &choice.committed);
@@ -151,7 +179,7 @@ const struct host *newest_find(const struct placing *placing, bool *ret_older)
 	}
 	host = best(&choice);
 	*ret_older = host && is_unasked_return(&choice, build_named(placing, host));
-	return host;
+	return host && !*ret_older && is_unasked(&choice, build_named(placing, host)) ? NULL : host;
 }
 
 /* --- the builds that are not used */
@@ -180,6 +208,8 @@ static bool matters(const struct placing *placing, const struct host *host,
 		return false;
 	if (placing->held)
 		return true;
+	if (seen->passed_over && seen->built_ms >= used->built_ms)
+		return false;
 	if (!seen->arch || !used->arch)
 		return is_planned_on(placing, host, false);
 	return seen->built_ms >= used->built_ms || seen->tagged_ms > used->built_ms ||

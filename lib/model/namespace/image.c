@@ -30,7 +30,8 @@ static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, local_build, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it was built on this machine, so a takeover makes it the namespace's own"),
 	FIELD(struct image_seen, passed_over, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the namespace has started a newer build here, which did not get the name"),
+	      .note = "only another namespace has asked for it, or this one has started a newer "
+		      "build here"),
 	FIELD_END,
 };
 const struct codec_schema image_seen_schema = SCHEMA(image_seen);

@@ -92,6 +92,56 @@ static void passed_over(void)
 	world_end();
 }
 
+static bool is_foreign(const char *ns, const char *name, const char *id)
+{
+	return naming_is_foreign(
+		&agentd->image_ids, ns,
+		&(struct image_seen){ .image = (char *)name, .digest = (char *)id });
+}
+
+static void take_pull_event(uint64_t usec)
+{
+	_cleanup_json_ json_t *event =
+		json_pack("{s:s, s:I, s:{s:s, s:{s:s}}}", "Action", "pull", "timeNano",
+			  (json_int_t)usec * 1000, "Actor", "ID", "x:1", "Attributes", "name", "x");
+
+	images_take_event(agentd->images, event);
+}
+
+static void moved_tags(void)
+{
+	struct image_ids *ids = NULL;
+
+	world_with_deploy(&d1);
+	ids = &agentd->image_ids;
+	naming_note_pull(ids, "x:1", "sha256:1");
+	naming_note_result(ids, "pr", "x:1", "sha256:1", "sha256:1");
+	ok(!is_foreign("shop", "x:1", "sha256:1"), "a pull that brings nothing moves no tag");
+	naming_note_pull(ids, "x:1", "sha256:1");
+	ok(is_foreign("shop", "x:1", "sha256:2") && !is_foreign("shop", "x:1", "sha256:1"),
+	   "during a pull, only the earlier image has the tag for all");
+	naming_note_result(ids, "pr", "x:1", "sha256:1", "sha256:2");
+	agentd_restart();
+	ids = &agentd->image_ids;
+	ok(is_foreign("shop", "docker.io/library/x:1", "sha256:2"),
+	   "the pulled image is foreign in every spelling, also after a restart");
+	ok(!is_foreign("pr", "x:1", "sha256:2"), "but not for the namespace that has asked");
+	ok(!is_foreign("shop", "x:1", "sha256:3"), "a user's later build is for all");
+	naming_note_pull(ids, "x:1", "sha256:2");
+	naming_note_result(ids, "pay", "x:1", "sha256:2", "sha256:2");
+	ok(!is_foreign("pay", "x:1", "sha256:2") && is_foreign("shop", "x:1", "sha256:2"),
+	   "a second pull counts only for its namespace");
+	take_pull_event(1);
+	ok(is_foreign("shop", "x:1", "sha256:2"), "the late event of that pull changes nothing");
+	take_pull_event(time_now_usec() + 1000000);
+	ok(!is_foreign("shop", "x:1", "sha256:2"), "a user's pull of the same image is for all");
+	naming_note_move(ids, "pr", "x:1", "sha256:4");
+	ok(is_foreign("shop", "x:1", "sha256:4"), "a copy for a namespace is foreign too");
+	naming_note_move(ids, NULL, "x:1", "sha256:4");
+	ok(!is_foreign("shop", "x:1", "sha256:4"), "until it is pushed");
+	world_end();
+}
+
 static void name_as_id(void)
 {
 	world_with_deploy(&d1);
@@ -164,6 +214,7 @@ int main(void)
 	sources();
 	claimed_ids();
 	passed_over();
+	moved_tags();
 	name_as_id();
 	flood();
 	digests();

@@ -87,6 +87,48 @@ static void try_unnamed(bool pull)
 	end_world(&world);
 }
 
+/* m1 runs the committed build, and m2 has a newer one under its name. */
+static void try_foreign(void)
+{
+	static const struct {
+		const char *name, *service, *image;
+		bool is_foreign, is_named_on_m1, wins;
+	} cases[] = {
+		{ "a user's build", "web", "web:1", false, false, true },
+		{ "another namespace's pull", "web", "web:1", true, false, false },
+		{ "beside the committed name", "web", "web:1", true, true, false },
+		{ "for a renamed service", "app", "web:1", true, false, false },
+		{ "for a name that is new", "web", "web:2", true, false, true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *committed = image_id("web:1"), *other = image_id("other");
+		_cleanup_free_ char *text =
+			xasprintf("{'namespace':'shop','services':{'%s':{'image':'%s'}}}",
+				  cases[i].service, cases[i].image);
+		_cleanup_(manifest_freep) struct manifest *wanted =
+			from_text(&manifest_schema, text);
+		_cleanup_(plan_freep) struct plan *plan = NULL;
+		struct world world = { .n_machines = 0 };
+		struct plan_input input;
+
+		make_world(&world, "m1; m2");
+		commit(&world, MANIFEST, "web.0@m1=ready");
+		add_build(world.probes[0], committed, committed, 1000, 1000);
+		if (cases[i].is_named_on_m1)
+			add_build(world.probes[0], "web:1", committed, 1000, 1000);
+		add_build(world.probes[1], cases[i].image, other, 2000, 2000);
+		world.probes[1]->images[world.probes[1]->n_images - 1].passed_over =
+			cases[i].is_foreign;
+		input = input_of(&world, wanted);
+		plan = plan_make(&input);
+		ok(plan->n_images &&
+			   streq(plan->images[0].digest, cases[i].wins ? other : committed),
+		   "%s: %s", cases[i].name, cases[i].wins ? "it is used" : "the version stays");
+		end_world(&world);
+	}
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -95,5 +137,6 @@ int main(void)
 	}
 	try_unnamed(false);
 	try_unnamed(true);
+	try_foreign();
 	return tap_done();
 }
