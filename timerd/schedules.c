@@ -117,6 +117,19 @@ static int check_room(const struct timetable *timetable, const struct schedule_r
 	return 0;
 }
 
+/* `protect` needs all namespaces, but not the scope for the cluster. */
+static bool takes_protect_name(const struct schedule_record *wanted)
+{
+	const bool heals = streq(wanted->name, PROTECT_HEAL);
+
+	if (!heals && !streq(wanted->name, PROTECT_STANDBY))
+		return false;
+	if (!strv_contains(wanted->namespaces, "*"))
+		return true;
+	return heals ? !streq(wanted->command[0], "heal")
+		     : !strv_contains(wanted->command, "standby");
+}
+
 /* An operator of namespaces must not keep the cluster from its backups and its other schedules. */
 static int check_share(const struct timerd *timerd, const struct schedule_record *wanted,
 		       struct failure *failure)
@@ -128,6 +141,9 @@ static int check_share(const struct timerd *timerd, const struct schedule_record
 	if (streq(wanted->name, OFFSITE_SCHEDULE))
 		return failure_set(failure, FAILURE_REFUSED, "choose another name",
 				   "this name is for the off-site backups");
+	if (takes_protect_name(wanted))
+		return failure_set(failure, FAILURE_REFUSED, "choose another name",
+				   "this name is for a schedule of `protect`");
 	if (by->narrow && count_schedules(&timerd->timetable, by->name) >= SCHEDULES_NARROW_MAX)
 		return failure_set(failure, FAILURE_REFUSED, NEXT_REMOVE,
 				   "a narrow key may have %d schedules", SCHEDULES_NARROW_MAX);

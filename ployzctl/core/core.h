@@ -285,6 +285,8 @@ int input_text(const char *path, size_t max, char **ret);
 int input_variables(const char *path, struct pairs *ret);
 /* Removes white space, and then a pair of quotes, from both ends. Returns a part of `text`. */
 char *input_trim(char *text);
+/* Likewise, after removing a comment from what follows the `=` in a line of variables. */
+char *input_value(char *value);
 
 /* --- servers.c: both return 0, or a negative errno and set `failure` */
 

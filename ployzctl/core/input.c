@@ -36,7 +36,7 @@ char *input_trim(char *text)
 }
 
 /* As in a shell, a comment begins with a # after a blank, outside the quotes. */
-static char *without_comment(char *value)
+char *input_value(char *value)
 {
 	char *start = value + strspn(value, " \t");
 	char *end = *start && strchr("\"'", *start) ? strchr(start + 1, *start) : NULL;
@@ -46,7 +46,7 @@ static char *without_comment(char *value)
 			*at = '\0';
 			break;
 		}
-	return value;
+	return input_trim(value);
 }
 
 static int take_variables(const char *path, char *text, struct pairs *env)
@@ -67,7 +67,7 @@ static int take_variables(const char *path, char *text, struct pairs *env)
 		if (pairs_get(env, line))
 			return session_refuse(FAILURE_INVALID, "remove one of the lines",
 					      "cannot read %s: it sets %s twice", path, line);
-		pairs_add(env, line, input_trim(without_comment(equals + 1)));
+		pairs_add(env, line, input_value(equals + 1));
 	}
 	return 0;
 }

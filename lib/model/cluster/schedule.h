@@ -12,6 +12,10 @@
 #define SCHEDULE_RUNS_MAX 20
 #define SCHEDULE_COMMAND_MAX_BYTES 8192
 
+/* The schedules of `protect`. */
+#define PROTECT_HEAL "protect-heal"
+#define PROTECT_STANDBY "protect-standby"
+
 #define SCHEDULE_OUTAGE_MIN_USEC 1000000ULL
 #define SCHEDULE_OUTAGE_MAX_USEC (3600 * 1000000ULL)
 

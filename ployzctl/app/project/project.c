@@ -94,13 +94,18 @@ static int read_own(struct project *project)
 	const struct head *head = get_head(project);
 	struct own_values *own = &project->own;
 
-	if (own->reader || !head || head_is_empty(head) || !head->lineage)
+	if (own->reader || project->head_code)
 		return project->head_code;
-	project->reader.ns = head->ns;
-	*own = (struct own_values){ .reader = &project->reader,
-				    .branched_at = head->lineage->at ?: "" };
-	project->head_code =
-		branch_variables_read(project->ctl, head, &own->readable) ?: own_read(own);
+	project->reader.ns = project->compose.ns;
+	*own = (struct own_values){ .reader = &project->reader, .branched_at = "" };
+	if (head && !head_is_empty(head) && head->lineage) {
+		own->branched_at = head->lineage->at ?: "";
+		project->head_code = branch_variables_read(project->ctl, head, &own->readable);
+	} else {
+		own->is_unbranched = true;
+	}
+	if (!project->head_code)
+		project->head_code = own_read(own);
 	return project->head_code;
 }
 
@@ -251,30 +256,41 @@ static int print_shared(const struct project *project, const char *source)
 	return other.head_code;
 }
 
-static int adapt_to_branch(struct project *project, const struct lineage *lineage)
+/* `lineage` is NULL unless the namespace is a branch. */
+static int apply_own(struct project *project, const struct lineage *lineage)
 {
 	struct manifest *manifest = project->manifest;
+	const char *ns = project->compose.ns;
 	int code = 0;
 
 	own_warn_unused(&project->own, &project->values);
 	for (char **name = project->own.secrets; name && *name; name++)
 		if (values_are_used(manifest, *name))
 			terminal_line(stderr,
-				      "secret %s/%s is the branch's own, and is used instead of "
+				      "secret %s/%s is the %s own, and is used instead of "
 				      "the files",
-				      project->head->ns, *name);
+				      ns, *name, lineage ? "branch's" : "namespace's");
+	if (!lineage && (project->own.sealed.count || project->own.readable.count))
+		terminal_line(stderr,
+			      "namespace %s has its own variables, which are used instead of the "
+			      "files; see `ployzctl secret ls %s`",
+			      ns, ns);
 	pairs_free(&manifest->branch_env);
 	branch_env_inherit(&manifest->branch_env, &project->own.readable);
-	code = manifest_file_adapt(manifest, project->head->ns, lineage);
-	if (!code)
-		code = own_apply(&project->own, &project->values);
-	return code ?: print_shared(project, lineage->source);
+	if (!lineage)
+		branch_env_apply(manifest);
+	code = manifest_file_adapt(manifest, ns, lineage)
+		       ?: own_apply(&project->own, &project->values);
+	return code || !lineage ? code : print_shared(project, lineage->source);
 }
 
 static int choose_values(struct project *project)
 {
 	struct compose *c = &project->compose;
 	const bool is_lost = project->head && project->head->release && !project->release;
+	const bool has_own = own_applies(&project->own);
+	const struct lineage *lineage = project->head ? project->head->lineage : NULL;
+	const struct lineage *branch = project->own.is_unbranched ? NULL : lineage;
 	int code = 0;
 
 	project->reader.ns = c->ns;
@@ -283,18 +299,17 @@ static int choose_values(struct project *project)
 	for (size_t i = 0; i < c->n_secrets; i++)
 		values_make(&project->values, c->secrets[i].name, c->secrets[i].value,
 			    c->secrets[i].size);
-	code = project->own.reader && project->head
-		       ? adapt_to_branch(project, project->head->lineage)
+	code = has_own ? apply_own(project, branch)
 		       : manifest_file_adapt(project->manifest, c->ns, NULL);
-	if (!code && !project->own.reader && project->head && project->head->lineage)
-		code = own_check_removed(&project->reader, project->head->lineage);
+	if (!code && !has_own && lineage)
+		code = own_check_removed(&project->reader, lineage);
 	if (code)
 		return code;
 	code = versions_choose(&project->values, &project->reader,
 			       (is_lost ? VERSIONS_LOST : 0U) |
-				       (project->own.reader ? VERSIONS_BRANCH : 0U));
-	if (!code && project->own.reader && project->head)
-		versions_mark_copies(&project->values, project->head->lineage->source,
+				       (has_own ? VERSIONS_BRANCH : 0U));
+	if (!code && branch)
+		versions_mark_copies(&project->values, branch->source,
 				     project->own.secrets);
 	return code;
 }
@@ -306,7 +321,7 @@ static int open_namespace(struct project *project)
 
 	project->values =
 		(struct values){ .manifest = project->manifest, .reader = &project->reader };
-	if (!code && (c->n_secrets || node_item(c->builds, 0) || project->own.reader))
+	if (!code && (c->n_secrets || node_item(c->builds, 0) || own_applies(&project->own)))
 		code = read_release(project);
 	if (code || !c->ns)
 		return code;

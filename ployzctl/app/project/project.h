@@ -38,7 +38,7 @@ struct project {
 	struct project_takeover takeover;
 	struct secret_reader reader;
 	struct values values;
-	struct own_values own; /* its reader is NULL unless the namespace is a branch */
+	struct own_values own; /* its reader is NULL until they are read */
 	char *digest;	       /* of the approved plan, without the new values */
 	char **pull;	       /* the services that --pull selects */
 };

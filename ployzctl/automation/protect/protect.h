@@ -9,7 +9,6 @@
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
-#define PROTECT_HEAL "protect-heal"
 #define PROTECT_EVERY_USEC (15 * 60000000ULL)
 
 /* The int functions return 0, or an exit code after printing an error. */

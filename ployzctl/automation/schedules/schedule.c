@@ -41,6 +41,9 @@ static int check_schedule(const struct schedule_record *schedule)
 	if (schedule_is_job(schedule->name))
 		failure_set(&why, FAILURE_INVALID, "choose a name without a slash",
 			    "such names belong to the jobs of a manifest");
+	else if (streq(schedule->name, PROTECT_HEAL) || streq(schedule->name, PROTECT_STANDBY))
+		failure_set(&why, FAILURE_INVALID, "choose another name, or run `ployzctl protect`",
+			    "this name is for a schedule of `protect`");
 	else if (!schedule->timeout)
 		failure_set(&why, FAILURE_INVALID, "write a duration such as 30m",
 			    "the time limit is 0");

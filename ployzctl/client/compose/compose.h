@@ -210,6 +210,8 @@ struct variables {
 	struct node *values;
 	bool is_passed; /* a container gets all of `values` */
 };
+/* Returns a map of these NAME=VALUE items and PWD. */
+struct node *variables_of_process(struct compose *c, char *const *environment);
 const char *variables_get(const struct variables *scope, const char *name);
 /* Returns a copy of the variable as variables_use() finds it, or NULL. */
 struct node *variables_node(struct compose *c, const struct variables *scope, const struct node *at,

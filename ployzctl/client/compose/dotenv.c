@@ -1,8 +1,9 @@
 /* Reads env files. No message quotes a line, which may hold a password. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/dotenv.h"
 
 #include <ctype.h>
 
+#include "lib/base/terminal.h"
 #include "lib/codec/text.h"
 
 #define BLANKS " \t"
@@ -12,7 +13,8 @@ struct dotenv {
 	struct compose *compose;
 	const struct variables *scope;
 	bool raw;
-	bool found; /* a line has a variable */
+	const struct credential_rules *rules; /* NULL unless the file has credentials */
+	bool found;			      /* a line has a variable */
 	const char *next;
 	struct node at;
 };
@@ -103,6 +105,46 @@ static void take_value(struct dotenv *d, const char *key)
 			      key);
 }
 
+/* Whether the value names a variable that is set, or has a default for one. */
+static bool refers(const struct dotenv *d, const char *value)
+{
+	const char *brace = strstr(value, "${"),
+		   *name = brace ? brace + 2 : value + (*value == '$');
+	size_t length = 0;
+
+	while (isalnum((unsigned char)name[length]) || name[length] == '_')
+		length++;
+	if (name == value || (!brace && name[length]))
+		return false;
+	return str_starts(name + length, ":-") ||
+	       variables_get(d->scope, compose_print(d->compose, "%.*s", (int)length, name));
+}
+
+/* Takes the rest of the line as text, and returns true, unless the value continues on the next line
+ * or names a variable. Earlier versions have read every value so, and a password must not change.
+ */
+static bool take_credential(struct dotenv *d, const char *key, const char *rest)
+{
+	const char *begin = skip_blanks(rest), *end = strchrnul(rest, '\n');
+	const char *quote = *begin && strchr("\"'", *begin) ? strchr(begin + 1, *begin) : NULL;
+	const char *value =
+		d->rules->as_text(compose_print(d->compose, "%.*s", (int)(end - rest), rest));
+
+	if (quote && quote > end && strchr("#\n", *skip_blanks(quote + 1)))
+		return false;
+	if (*begin != '\'' && refers(d, value)) {
+		if (!streq(key, d->rules->password))
+			return false;
+		compose_warn(d->compose, &d->at,
+			     "no variable is replaced in %s, because a repository may have this "
+			     "text as its password; write the password itself, in single quotes",
+			     key);
+	}
+	node_set(d->scope->values, key, define(d, value));
+	d->next = end;
+	return true;
+}
+
 static void take_statement(struct dotenv *d)
 {
 	const char *begin = skip_blanks(d->next), *end = NULL, *key = NULL, *odd = NULL;
@@ -126,7 +168,8 @@ static void take_statement(struct dotenv *d)
 			odd ? ", because it has " : "", odd ?: "");
 	} else if (*end && *end != '\n') {
 		d->next = d->raw ? end + 1 : skip_blanks(end + 1);
-		take_value(d, key);
+		if (!d->rules || *end != '=' || !take_credential(d, key, end + 1))
+			take_value(d, key);
 	} else {
 		const char *value = d->scope->is_passed
 					    ? variables_use(d->compose, d->scope, &d->at, key)
@@ -134,6 +177,11 @@ static void take_statement(struct dotenv *d)
 
 		if (value)
 			node_set(d->scope->values, key, define(d, value));
+		else if (d->rules)
+			compose_error(
+				d->compose, &d->at,
+				"the line has no =, and names no variable of the environment; "
+				"write one NAME=VALUE on each line");
 	}
 }
 
@@ -174,25 +222,44 @@ bool dotenv_read(struct compose *c, const struct node *at, const char *path, boo
 	return d.found;
 }
 
-int dotenv_parse(const char *name, const char *bytes, size_t size, struct pairs *variables,
+static int parse(const char *name, const char *bytes, size_t size,
+		 const struct credential_rules *rules, struct pairs *variables,
 		 struct failure *failure)
 {
 	const struct compose_options options = { 0 };
 	_cleanup_(compose_clear) struct compose c = { 0 };
-	_cleanup_(strv_freep) char **errors = NULL;
-	struct variables scope = { .is_passed = true };
+	_cleanup_(strv_freep) char **errors = NULL, **warnings = NULL;
+	struct variables process = { .values = NULL }, scope = { &process, .is_passed = true };
 
 	compose_init(&c, &options);
 	scope.values = node_new(c.origin, NODE_MAP);
-	take_all(&(struct dotenv){ .compose = &c, .scope = &scope }, name, bytes, size);
-	NODE_EACH (unset, c.usage.unset)
+	process.values = rules ? variables_of_process(&c, environ) : NULL;
+	take_all(&(struct dotenv){ .compose = &c, .scope = &scope, .rules = rules }, name, bytes,
+		 size);
+	NODE_EACH (unset, rules ? c.usage.empty : c.usage.unset)
 		compose_error(&c, unset,
 			      "the line needs a variable that no line before it sets; write the "
 			      "whole value, in single quotes if a `$` is text");
 	NODE_EACH (value, scope.values)
 		pairs_add(variables, value->key, value->text);
+	warnings = compose_lines(&c.warnings);
+	for (char **line = warnings; rules && *line; line++)
+		terminal_line(stderr, "%s", *line);
 	errors = compose_lines(&c.errors);
 	return *errors ? failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s", *errors) : 0;
+}
+
+int dotenv_parse(const char *name, const char *bytes, size_t size, struct pairs *variables,
+		 struct failure *failure)
+{
+	return parse(name, bytes, size, NULL, variables, failure);
+}
+
+int dotenv_parse_credentials(const char *name, const char *text,
+			     const struct credential_rules *rules, struct pairs *variables,
+			     struct failure *failure)
+{
+	return parse(name, text, strlen(text), rules, variables, failure);
 }
 
 char *dotenv_text(const struct pairs *variables)

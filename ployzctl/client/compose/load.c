@@ -417,7 +417,7 @@ static void select_services(const struct part *part, struct node *root)
 
 void load_project(struct compose *c, char *const *environment)
 {
-	const struct variables process = { NULL, node_new(c->origin, NODE_MAP), false };
+	const struct variables process = { NULL, variables_of_process(c, environment), false };
 	const struct variables first = { &process, node_new(c->origin, NODE_MAP), false };
 	struct part part = { .compose = c, .directory = c->cwd, .scope = first };
 	_cleanup_(strv_freep) char **set = NULL;
@@ -425,12 +425,6 @@ void load_project(struct compose *c, char *const *environment)
 	struct node *root = NULL;
 
 	c->ns = c->options->ns; /* the env files may need the values of a branch */
-	compose_put(process.values, "PWD", c->origin, c->cwd);
-	for (char *const *pair = environment; *pair; pair++)
-		if (strchr(*pair, '=') && !str_starts(*pair, "PWD="))
-			node_set(process.values,
-				 compose_print(c, "%.*s", (int)strcspn(*pair, "="), *pair),
-				 node_string(c->origin, strchr(*pair, '=') + 1));
 	set = strv_split(variables_get(&process, "COMPOSE_ENV_FILES") ?: "", ",");
 	env_files = paths_of(c, c->options->env_files ?: set);
 	/* The variables of the current directory may name files in another. */

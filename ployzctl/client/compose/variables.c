@@ -21,6 +21,19 @@ static const struct node *find(const struct variables *scope, const char *name)
 	return node_text(value) ? value : NULL;
 }
 
+struct node *variables_of_process(struct compose *c, char *const *environment)
+{
+	struct node *values = node_new(c->origin, NODE_MAP);
+
+	compose_put(values, "PWD", c->origin, c->cwd);
+	for (char *const *pair = environment; *pair; pair++)
+		if (strchr(*pair, '=') && !str_starts(*pair, "PWD="))
+			node_set(values,
+				 compose_print(c, "%.*s", (int)strcspn(*pair, "="), *pair),
+				 node_string(c->origin, strchr(*pair, '=') + 1));
+	return values;
+}
+
 const char *variables_get(const struct variables *scope, const char *name)
 {
 	return node_text(find(scope, name));

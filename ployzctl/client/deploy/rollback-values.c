@@ -41,7 +41,7 @@ static int apply_own(struct rollback_values *r)
 	_cleanup_(manifest_freep) struct manifest *stored =
 		codec_copy(&manifest_schema, r->values.manifest);
 	_cleanup_free_ char *before = manifest_hash(stored), *after = NULL;
-	int code = own_read(&r->own) ?: own_check_stored(&r->own, &r->values);
+	int code = own_check_stored(&r->own, &r->values);
 
 	r->values.committed = stored;
 	rollback_replace_copies(r->values.manifest, &r->reader.stored, r->own.branched_at);
@@ -65,16 +65,21 @@ int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,
 	const struct release *release = revisions->items[0].content;
 	const struct revision_list *list = &revisions->list;
 	const int64_t current = REVISION_CURRENT;
+	int code = 0;
 
 	r->reader = (struct secret_reader){ .ctl = ctl, .ns = release->ns };
-	r->own = (struct own_values){ .reader = &r->reader, .branched_at = list->branched_at };
+	r->own = (struct own_values){ .reader = &r->reader,
+				      .branched_at = list->branched_at ?: "",
+				      .is_unbranched = !list->branched_at };
 	r->values = (struct values){ .manifest = release->manifest, .reader = &r->reader };
-	if (revisions->items[0].number == list->rows[list->count - 1].number ||
-	    (!list->branched_at && !has_variables(release->manifest)))
+	if (revisions->items[0].number == list->rows[list->count - 1].number)
 		return 0;
+	code = own_read(&r->own);
+	if (code || (!own_applies(&r->own) && !has_variables(release->manifest)))
+		return code;
 	if (revisions_read(ctl, release->ns, &current, 1, &r->current, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (r->current.items[0].content)
 		r->values.committed = r->current.items[0].content->manifest;
-	return list->branched_at ? apply_own(r) : 0;
+	return own_applies(&r->own) ? apply_own(r) : 0;
 }

@@ -6,13 +6,22 @@
 
 /* --- the values */
 
-/* An older ployzctl does not mark what it stores, but no deploy precedes the branch itself. */
+bool own_applies(const struct own_values *own)
+{
+	return own->reader && (!own->is_unbranched || own->readable.count || own->sealed.count ||
+			       own->secrets || own->is_unread);
+}
+
+/* An older ployzctl does not mark what it stores, but no deploy precedes the branch itself. Outside
+ * a branch, a value that the deploy of an older ployzctl has replaced does not return. */
 const struct secret_version *own_version(const struct own_values *own, const struct secret *secret)
 {
 	const struct secret_version *last = secret ? secret_version(secret, 0) : NULL;
 
 	if (!last || !str_starts(secret->name, SECRET_OF_PROJECT))
 		return NULL;
+	if (own->is_unbranched)
+		return last->by_hand ? last : NULL;
 	for (size_t i = secret->n_versions; i-- > 0;)
 		if (secret->versions[i].by_hand)
 			return &secret->versions[i];

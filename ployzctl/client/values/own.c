@@ -39,6 +39,19 @@ static int read_env_file(struct own_values *own)
 		       : 0;
 }
 
+static int read_readable(struct own_values *own)
+{
+	const struct plaintext *secret = reader_open(own->reader, SECRET_BRANCH_READABLE, 0);
+	const char *key = NULL;
+	const json_t *value = NULL;
+
+	if (!secret)
+		return report_unread(own, SECRET_BRANCH_READABLE);
+	json_object_foreach (secret->fields, key, value)
+		pairs_add(&own->readable, key, json_string_value(value) ?: "");
+	return 0;
+}
+
 static int read_secret(struct own_values *own, const char *name, int64_t version)
 {
 	const struct plaintext *secret = reader_open(own->reader, name, version);
@@ -80,6 +93,9 @@ int own_read(struct own_values *own)
 			code = read_secret(own, secret->name, version->version);
 		else if (secret->n_versions && streq(secret->name, SECRET_BRANCH_ENV))
 			code = read_env_file(own);
+		else if (secret->n_versions && own->is_unbranched &&
+			 streq(secret->name, SECRET_BRANCH_READABLE))
+			code = read_readable(own);
 	}
 	return code;
 }

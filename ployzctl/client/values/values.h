@@ -111,11 +111,15 @@ bool version_is_copy(const char *name, const struct plaintext *value,
 /* Sets `known_to` for a secret in `made`, from the versions of the reader. */
 void known_find(const struct values *values, struct secret_reader *reader, struct secret_set *set);
 
-/* --- own.c: the own values of a branch */
+/* --- own.c: the own values of a branch, or of any other namespace that has some */
+
+/* A JSON object with the `--env` of a branch that has failed. */
+#define SECRET_BRANCH_READABLE SECRET_OF_BRANCH "readable"
 
 struct own_values {
 	struct secret_reader *reader; /* of the branch; borrowed */
 	const char *branched_at;      /* borrowed; NULL: the branch is being created */
+	bool is_unbranched; /* the namespace is not a branch */
 	struct pairs readable;	      /* of --env; see lib/model/namespace/branch-env.h */
 	struct pairs sealed;	      /* of SECRET_BRANCH_ENV */
 	struct pairs fields;	      /* SERVICE/KEY, from the secrets `compose-env-SERVICE` */
@@ -123,13 +127,15 @@ struct own_values {
 	bool is_unread;		      /* a read-only key cannot read the sealed ones */
 };
 void own_clear(struct own_values *own);
-/* Reads what follows `readable`. */
+/* Reads what follows `readable`, and with `is_unbranched` that too. */
 int own_read(struct own_values *own);
 /* Warns of the variables and secrets without effect. Call it before branch_env_apply(). */
 void own_warn_unused(const struct own_values *own, const struct values *values);
 
 /* --- own-rules.c; the results that are const are borrowed */
 
+/* Whether the namespace is a branch, or has any own value. */
+bool own_applies(const struct own_values *own);
 /* Returns the version that precedes the project's files, or NULL. */
 const struct secret_version *own_version(const struct own_values *own, const struct secret *secret);
 /* Returns the value of a variable, or NULL. With a NULL service, only one for all. */
@@ -163,7 +169,8 @@ const char *own_stale_field(const struct own_values *own, const char *service, j
 /* Reads the record of a stored manifest, and refuses a variable that cannot take effect in it.
  * Call it before branch_env_apply(). */
 int own_check_stored(const struct own_values *own, struct values *values);
-/* Refuses a deploy to the name of a removed branch whose own values are still stored. */
+/* Refuses a deploy to the name of a removed branch whose own values are still stored, but
+ * would not apply. */
 int own_check_removed(struct secret_reader *reader, const struct lineage *former);
 /* Refuses a variable that a container would also read from an env file of the source. */
 int own_check_files(const struct own_values *own, const struct values *values);

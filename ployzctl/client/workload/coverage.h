@@ -5,8 +5,6 @@
 #include "lib/store/timetable.h"
 #include "ployzctl/client/workload/workload.h"
 
-#define PROTECT_STANDBY "protect-standby" /* the schedule of `protect` */
-
 enum coverage {
 	COVERAGE_WANTED,
 	COVERAGE_BRANCH,

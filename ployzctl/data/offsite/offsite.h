@@ -3,8 +3,8 @@
  * One backup is several restic snapshots, its parts, and a catalogue that is written last. A part
  * that no catalogue names is debris.
  *
- * It may use syntax/, core/, secrets/, diagnosis/, deploy/, copies/, attach/, volumes/, redeploy/
- * and lib/. Unless noted otherwise, the int functions return like await_answer(). */
+ * It may use syntax/, core/, compose/, secrets/, diagnosis/, deploy/, copies/, attach/, volumes/,
+ * redeploy/ and lib/. Unless noted otherwise, the int functions return like await_answer(). */
 #ifndef PLOYZ_PLOYZCTL_OFFSITE_H
 #define PLOYZ_PLOYZCTL_OFFSITE_H
 

@@ -1,15 +1,22 @@
 /* Opens the repository for a command that reads backups, and keeps the catalogues that it reads. */
 #include "ployzctl/data/offsite/offsite.h"
 
+#include "ployzctl/client/compose/dotenv.h"
+
 #define KEY_MAX_BYTES 16384
 
 /* --- credentials */
 
 static int take_variables(const char *path, struct recovery *recovery)
 {
+	static const struct credential_rules rules = { "RESTIC_PASSWORD", input_value };
 	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
-	const int code = input_variables(path, &variables);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secret_text_freep) char *text = NULL;
+	const int code = input_text(path, KEY_MAX_BYTES, &text);
 
+	if (text && dotenv_parse_credentials(path, text, &rules, &variables, &failure) < 0)
+		return session_report(&failure);
 	for (size_t i = 0; i < variables.count; i++) {
 		const struct pair *variable = &variables.items[i];
 

@@ -71,10 +71,10 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 	int code = reader_list(&b->source) ?: own_read(&b->own);
 
 	b->values.manifest = manifest;
-	if (!code && parent) {
-		b->parent.branched_at = parent->at ?: "";
+	b->parent.branched_at = parent && parent->at ? parent->at : "";
+	b->parent.is_unbranched = !parent;
+	if (!code)
 		code = own_read(&b->parent);
-	}
 	if (!code && !may_reset)
 		code = check_removed(b);
 	if (code)
@@ -106,7 +106,7 @@ static int copy_secrets(struct branch_values *b, bool replace_own)
 
 		if (branch_secret_is_copy(set->name, is_new, &b->given))
 			set->origin = SECRET_COPIED;
-		secret_copies_add(b->copies, set, is_new);
+		secret_copies_add(b->copies, set, is_new && set->origin == SECRET_COPIED);
 	}
 	return code;
 }
@@ -127,4 +127,30 @@ int branch_values_apply(struct branch_values *b, bool replace_own)
 			b->source.ns);
 	compare_print_shared(&b->own, &b->values, b->source.ns, NULL);
 	return versions_choose(&b->values, &b->target, 0) ?: copy_secrets(b, replace_own);
+}
+
+void branch_values_undo(struct branch_values *b, bool has_readable)
+{
+	_cleanup_(secret_input_clear) struct secret_input input = {
+		.ctl = b->target.ctl, .ns = b->target.ns, .name = SECRET_BRANCH_READABLE
+	};
+	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
+	_cleanup_json_ json_t *readable = json_object();
+
+	secret_copies_undo(b->copies);
+	for (size_t i = 0; i < b->own.readable.count; i++)
+		json_object_set_new(readable, b->own.readable.items[i].key,
+				    json_utf8(b->own.readable.items[i].value));
+	input.value = json_sorted(readable);
+	input.size = strlen(input.value);
+	if (has_readable && secret_input_send(&input, &stored))
+		terminal_line(stderr,
+			      "warning: a deploy to namespace %s would lack the variables of "
+			      "--env; repeat this command instead",
+			      input.ns);
+	if (stored || b->given.count)
+		terminal_line(stderr,
+			      "note: namespace %s keeps its own variables for a later deploy; "
+			      "`ployzctl secret ls %s` lists their secrets",
+			      input.ns, input.ns);
 }

@@ -25,5 +25,8 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 		       const struct lineage *parent, size_t n_given, bool may_reset);
 /* Sets `copies`, after branch_adapt(). `replace_own` is as in struct secret_copying. */
 int branch_values_apply(struct branch_values *b, bool replace_own);
+/* Removes the copied secrets of a branch that has failed. Its own values stay, because a deploy to
+ * its name must not get those of the files. `has_readable`: the command has `--env`. */
+void branch_values_undo(struct branch_values *b, bool has_readable);
 
 #endif

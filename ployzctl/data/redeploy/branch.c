@@ -384,7 +384,7 @@ static void undo(struct branch *branch)
 			*array_add(deletion.targets, deletion.n_targets) = &inventory->items[i];
 	if (deletion.n_targets)
 		deletion_run(&deletion);
-	secret_copies_undo(branch->values.copies);
+	branch_values_undo(&branch->values, branch->options->env);
 }
 
 static int execute(struct branch *branch)

@@ -39,6 +39,11 @@ ctl operator add bob --namespaces shop,other --file "$work/bob.conf" >/dev/null
 
 run bob schedule add theirs --every 1h -- restart pay
 like "$code $err" '^6 .*operator bob lacks a scope' 'a command that its operator may not run is refused'
+echo '{name: protect-heal, times: {every: 1h}, timeout: 1h, command: [heal, shop], namespaces: [shop]}' >"$work/request.yaml"
+run env BUS_SIGN="$work/bob.conf" "$BUILD/tool/bus" "$(sed -n 's/^bus = //p' "$work/bob.conf")" \
+	"operator:$(sed -n 's/^password = //p' "$work/bob.conf")" \
+	request "ployz.v1.$(sed -n 's/^machine = //p' "$work/bob.conf").timerd.schedule.add" "@$work/request.yaml"
+like "$out" 'this name is for a schedule of .protect' 'a name of protect is refused, also from an older ployzctl'
 run bob schedule add nightly --cron '0 3 29 2 *' --zone Europe/Berlin -- restart shop/web
 exits 0 'one within its scopes is accepted'
 run bob schedule run nightly

@@ -7,6 +7,7 @@
 static struct own_values own_of(const struct words *words)
 {
 	return (struct own_values){ .branched_at = word(words, "at"),
+				    .is_unbranched = word(words, "unbranched"),
 				    .readable = pairs_of(word(words, "env")),
 				    .sealed = pairs_of(word(words, "file")),
 				    .fields = pairs_of(word(words, "fields")),
@@ -35,6 +36,8 @@ static const struct row versions[] = {
 	  { "at=5 versions=6h7 copied" },
 	  "version=1 stored" },
 	{ "a later `secret set` does", { "at=5 versions=46h7h8 own" }, "version=3 stored" },
+	{ "outside a branch too", { "unbranched versions=46h own" }, "version=2 stored" },
+	{ "but not after a deploy has replaced it there", { "unbranched versions=6h7 own" }, "" },
 	{ "a deploy has stored it", { "at=5 versions=6 own" }, "" },
 	{ "or the branch itself", { "at=5 versions=5 own" }, "" },
 	{ "an older ployzctl has stored it before the branch",
