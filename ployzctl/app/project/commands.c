@@ -36,6 +36,9 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 #define NO_BUILD_OPTION                                 \
 	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
 	       "build nothing, and use the images that `image` names")
+#define KEEP_OPTION                                                        \
+	OPTION("keep-variables", CONFIG_BOOL, files.keeps_variables, NULL, \
+	       "keep the committed values of the secret variables and files that are not given")
 #define TAKE_OVER_OPTIONS                                                                   \
 	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL,                             \
 	       "ignore a Compose project of this name on the machines, and its data"),      \
@@ -43,14 +46,15 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 		       "take a project over although its containers have other variables"), \
 		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
 		       "take a project over although other containers use its networks")
-static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, TAKE_OVER_OPTIONS,
-					       CONFIG_END };
+static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, KEEP_OPTION,
+					       TAKE_OVER_OPTIONS, CONFIG_END };
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
 	FILE_OPTIONS,
 	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
 	  "build also the images that are published, or whose sources are unchanged", 0, 0 },
 	NO_BUILD_OPTION,
+	KEEP_OPTION,
 	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
 	       "stop the Compose project of this name on a machine, and take its data"),
 	TAKE_OVER_OPTIONS,
@@ -340,11 +344,11 @@ static int attempt_all(struct project *project, struct deploy_task *task, struct
 	if (code)
 		return code;
 	task->pull = builds_pulled(project);
-	code = attempt(task, watch);
+	code = project_check_kept(project) ?: attempt(task, watch);
 	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
 		for (size_t i = 0; i < count; i++)
 			*versions[i] = 0;
-		code = attempt(task, watch);
+		code = project_check_kept(project) ?: attempt(task, watch);
 	}
 	return code;
 }

@@ -38,9 +38,10 @@ struct project {
 	struct project_takeover takeover;
 	struct secret_reader reader;
 	struct values values;
-	struct own_values own; /* its reader is NULL until they are read */
-	char *digest;	       /* of the approved plan, without the new values */
-	char **pull;	       /* the services that --pull selects */
+	struct values committed; /* for --keep-variables; its reader is NULL until it is read */
+	struct own_values own;	 /* its reader is NULL until they are read */
+	char *digest;		 /* of the approved plan, without the new values */
+	char **pull;		 /* the services that --pull selects */
 };
 
 /* --- project.c */
@@ -48,6 +49,8 @@ struct project {
 /* Reads the files, and prints their errors or their notes. Unless `offline` is set, it opens the
  * session, and chooses the versions of the secrets. The caller clears the project in every case. */
 int project_read(struct project *project, const struct compose_options *options);
+/* Refuses kept variables if another deploy has replaced the secrets that they were read from. */
+int project_check_kept(const struct project *project);
 void project_clear(struct project *project);
 
 /* --- notes.c */

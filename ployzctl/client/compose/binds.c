@@ -1,4 +1,5 @@
 /* Decides what the mount of a path becomes: copied files, a volume, or a path of the machine. */
+#include "ployzctl/client/compose/keeping.h"
 #include "ployzctl/client/compose/mounts.h"
 
 #include <sys/stat.h>
@@ -213,6 +214,8 @@ const char *binds_classify(const struct mounting *m, const char *path, const str
 {
 	struct compose *c = m->compose;
 
+	if (keeping_has_file(c, path, files_label(c, path)))
+		return AS_FILES;
 	if (compose_may_read(c, path))
 		return classify(m, path, mount);
 	compose_error(c, mount, "cannot mount %s: it " COMPOSE_CONFINED "; move it there",
@@ -260,6 +263,8 @@ static void take_files(const struct mounting *m, const struct compose_service *s
 	struct compose *c = s->compose;
 	const char *shown = compose_relative(c, c->cwd, path);
 
+	if (keeping_file(s, path, files_label(c, path), compose_text(mount, "target")))
+		return;
 	if (files_add(c, mount, path, compose_text(mount, "target"), s->to))
 		compose_warn_outside(c, mount, path);
 	if (compose_is(mount, "read_only"))

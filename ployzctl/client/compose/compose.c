@@ -26,11 +26,12 @@ void compose_init(struct compose *c, const struct compose_options *options)
 	*c = (struct compose){ .options = options, .document = document_new() };
 	c->origin = node_new(&(struct node){ .document = c->document }, NODE_MAP);
 	c->selectors = node_new(c->origin, NODE_LIST);
-	c->usage = (struct compose_usage){ node_new(c->origin, NODE_MAP),
-					   node_new(c->origin, NODE_MAP),
-					   node_new(c->origin, NODE_MAP),
-					   node_new(c->origin, NODE_MAP),
-					   node_new(c->origin, NODE_MAP) };
+	c->usage = (struct compose_usage){
+		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
+		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
+		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
+		node_new(c->origin, NODE_MAP)
+	};
 	c->cwd = c->directory = document_keep(c->document, get_current_dir_name() ?: xstrdup("/"));
 	if (options->confine)
 		c->cwd = c->directory = compose_path(c, c->cwd, options->confine);

@@ -1,7 +1,7 @@
 /* The reader of Compose files. It reads files, and needs no cluster. It works in two stages, both
  * on trees of nodes, so that every message has the line that caused it:
  *
- *   load        uses, variables, dotenv, words, scalars, forms, merge, keys, load
+ *   load        uses, keeping, variables, dotenv, words, scalars, forms, merge, keys, load
  *   translate   remembered, runtime, devices, port-names, own-ports, old-ports, ports, files,
  *               private-files, sources, binds, volume-names, mounts, traefik, proxies, networks,
  *               order, globals, names, overlap, differences, unset, sealing, translate
@@ -34,6 +34,7 @@ struct compose_options {
 	/* If set, this is the current directory, no file outside it is read, and neither variables
 	 * of the environment nor `~` are expanded. */
 	char *confine;
+	bool keeps_variables; /* see keeping.c */
 };
 
 /* The value of a secret to which the manifest refers. */
@@ -50,6 +51,8 @@ struct compose_usage {
 	struct node *empty;  /* of these, the ones that count as empty for want of a default */
 	struct node *places; /* the position of a value → the name of such a variable in it */
 	struct node *files;  /* a service → an env file of it that is absent or has no variable */
+	struct node *kept;   /* a variable → the value that it keeps from the committed revision */
+	struct node *kept_entries; /* the names of the kept lines of env files, and secret files */
 };
 
 /* The part of a text that a variable has given, or would give if it were set. */
@@ -88,6 +91,9 @@ struct compose {
 	const char *(*get_own)(void *userdata, const char *name);
 	/* Likewise, whether it has its own version of a secret. */
 	bool (*has_own_secret)(void *userdata, const char *name);
+	/* Returns the committed value of a setting, or without one of the variable. It is a
+	 * placeholder if that cannot be read, and belongs to the document. */
+	const char *(*get_kept)(void *userdata, const char *name, const struct setting *setting);
 	/* Whether the version of a secret that the committed manifest names has this value. */
 	bool (*has_value)(void *userdata, const struct setting *committed, const char *value,
 			  size_t size);

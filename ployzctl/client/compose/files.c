@@ -1,6 +1,6 @@
 /* Copies the project's files, secrets and configs into the `files` of a manifest. */
 #include "lib/model/cluster/secret.h"
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/keeping.h"
 #include "ployzctl/core/key-files.h"
 
 #include <fnmatch.h>
@@ -314,6 +314,9 @@ static void add_content(const struct compose_service *s, const struct node *defi
 		compose_error(c, defined,
 			      "%s has no value; write `file`, `environment` or `external: true`",
 			      defined->key);
+	} else if (path && keeping_file(s, path->text, secret ? label : files_label(c, path->text),
+					target)) {
+		return;
 	} else if (secret) {
 		node_set(files, target, secret_of(c, defined, label));
 	} else if (path) {

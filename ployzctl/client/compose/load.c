@@ -1,6 +1,6 @@
 /* Finds the files of a project and combines them, with `include`, `extends`, env files and
  * profiles. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/keeping.h"
 
 #include <ctype.h>
 #include <sys/stat.h>
@@ -170,6 +170,8 @@ static void read_files(const struct part *part, struct node *service, const char
 {
 	struct node *files = compose_at(service, list), *own = section(service, key);
 	const struct variables given = { &part->scope, own, false };
+	const bool keeps =
+		streq(key, "environment") && keeping_has_env_file(part->compose, service);
 	const struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL, true };
 
 	if (!files || files->type != NODE_LIST || (!own && compose_at(service, key)))
@@ -181,7 +183,7 @@ static void read_files(const struct part *part, struct node *service, const char
 		if (!path)
 			compose_error(part->compose, file, "`%s` needs a path; write `%s: app.env`",
 				      list, list);
-		else if (node_boolean(node_get(file, "required")) != 0 ||
+		else if ((node_boolean(node_get(file, "required")) != 0 && !keeps) ||
 			 is_file(part->compose, path))
 			found = dotenv_read(part->compose, file, path,
 					    streq(compose_text(file, "format"), "raw"), &read);
@@ -441,8 +443,10 @@ void load_project(struct compose *c, char *const *environment)
 		read_variables(&part, NULL);
 	choose_name(&part, files, process.values);
 	root = load_part(&part, files);
-	if (root)
+	if (root) {
 		select_services(&part, root);
+		keeping_check(c, root);
+	}
 	variables_report(c);
 	if (root && !compose_is_full(c, root))
 		c->project = root;

@@ -93,9 +93,16 @@ static int by_text(const void *a, const void *b)
 static void record_names(struct compose *c)
 {
 	struct node *names = node_new(c->origin, NODE_LIST);
+	const struct manifest *committed = c->usage.kept->count || c->usage.kept_entries->count
+						   ? c->get_committed(c->userdata)
+						   : NULL;
 
 	NODE_EACH (name, c->usage.valued)
 		node_add(names, node_string(name, name->text));
+	/* A kept value may contain variables that only the absent files name. */
+	for (char **name = committed ? committed->variables : NULL; name && *name; name++)
+		if (!node_get(c->usage.valued, *name))
+			node_add(names, node_string(c->origin, compose_print(c, "%s", *name)));
 	if (!names->count)
 		return;
 	qsort(names->items, names->count, sizeof(struct node *), by_text);

@@ -1,5 +1,5 @@
 /* Replaces `$NAME` and `${NAME…}` with the values of variables. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/keeping.h"
 
 #include <ctype.h>
 
@@ -28,8 +28,7 @@ struct node *variables_of_process(struct compose *c, char *const *environment)
 	compose_put(values, "PWD", c->origin, c->cwd);
 	for (char *const *pair = environment; *pair; pair++)
 		if (strchr(*pair, '=') && !str_starts(*pair, "PWD="))
-			node_set(values,
-				 compose_print(c, "%.*s", (int)strcspn(*pair, "="), *pair),
+			node_set(values, compose_print(c, "%.*s", (int)strcspn(*pair, "="), *pair),
 				 node_string(c->origin, strchr(*pair, '=') + 1));
 	return values;
 }
@@ -68,7 +67,7 @@ static char *position_of(const struct node *at)
 const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
 			  const char *name)
 {
-	const char *value = own_value(c, name) ?: variables_get(scope, name);
+	const char *value = own_value(c, name) ?: variables_get(scope, name) ?: keeping_variable(c, name);
 	_cleanup_free_ char *position = value ? NULL : position_of(at);
 
 	if (!name || streq(name, "COMPOSE_PROJECT_NAME") || streq(name, "PWD") ||

@@ -68,15 +68,6 @@ static char *interpolate(const struct own_values *own, const struct place *place
 	return found ? steal(text) : NULL;
 }
 
-static bool uses_variable(const struct place *place, const char *name)
-{
-	for (size_t i = 0; i < json_array_size(place->uses); i++)
-		if (streq(json_string_value(json_array_get(json_array_get(place->uses, i), 0)),
-			  name))
-			return true;
-	return false;
-}
-
 static const char *key_of(const struct place *place)
 {
 	return place->setting ? place->setting->key : "";
@@ -89,7 +80,7 @@ bool own_needs_old(const struct own_values *own, const struct place *place)
 	if (!own_get(own, service, key))
 		return place->uses;
 	return !branch_env_get(&own->readable, service, key) && pairs_get(&own->sealed, key) &&
-	       uses_variable(place, key);
+	       place_has_variable(place, key);
 }
 
 char *own_text(const struct own_values *own, const struct place *place, const char *old,

@@ -13,6 +13,15 @@ bool place_use(const json_t *uses, size_t index, const char *text, struct use *r
 	return ret->begin <= ret->end && ret->end <= strlen(text);
 }
 
+bool place_has_variable(const struct place *place, const char *name)
+{
+	for (size_t i = 0; i < json_array_size(place->uses); i++)
+		if (streq(json_string_value(json_array_get(json_array_get(place->uses, i), 0)),
+			  name))
+			return true;
+	return false;
+}
+
 static bool contains(const struct use *outer, const struct use *later)
 {
 	return outer->depth < later->depth && later->end <= outer->end;

@@ -57,6 +57,7 @@ const struct setting *place_in(const struct place *place, const struct manifest 
 
 /* Reads an item of the uses of `text`. Returns false at their end, and for one outside the text. */
 bool place_use(const json_t *uses, size_t index, const char *text, struct use *ret);
+bool place_has_variable(const struct place *place, const char *name);
 /* Gives that use another value, and adapts the uses. The caller frees the new text. */
 char *place_replace(json_t *uses, size_t index, const char *text, const char *value);
 /* Appends the variables in the text that are not empty, and contain no other. */
@@ -119,7 +120,7 @@ void known_find(const struct values *values, struct secret_reader *reader, struc
 struct own_values {
 	struct secret_reader *reader; /* of the branch; borrowed */
 	const char *branched_at;      /* borrowed; NULL: the branch is being created */
-	bool is_unbranched; /* the namespace is not a branch */
+	bool is_unbranched;	      /* the namespace is not a branch */
 	struct pairs readable;	      /* of --env; see lib/model/namespace/branch-env.h */
 	struct pairs sealed;	      /* of SECRET_BRANCH_ENV */
 	struct pairs fields;	      /* SERVICE/KEY, from the secrets `compose-env-SERVICE` */
@@ -179,6 +180,36 @@ int own_check_files(const struct own_values *own, const struct values *values);
 
 /* Puts the values into a manifest that has the readable ones in its `env`. */
 int own_apply(const struct own_values *own, struct values *values);
+
+/* --- kept-rules.c; the caller owns the results */
+
+/* Returns the value that a variable has in the text, or NULL if that is empty or absent. */
+char *kept_part(const json_t *uses, const char *text, const char *name);
+/* Whether both are the same setting. The sealed words of a service may change their numbers. */
+bool kept_is_same_place(const struct place *place, const struct place *old);
+/* Whether an own value replaces the text, or it equals `committed` with the own values in it. */
+bool kept_is_unchanged(const struct own_values *own, const struct place *place, const char *text,
+		       const char *committed);
+/* Returns the variables of the text, or else the key of the place, that have the values of
+ * `earlier` and not those of `committed`; or NULL. */
+char **kept_returning(const struct place *place, const char *text, const char *committed,
+		      const char *earlier);
+
+/* --- kept.c */
+
+struct keeping {
+	const struct own_values *own;
+	const struct compose_usage *usage;
+	const struct values *committed; /* with its record; its manifest may be NULL */
+	struct values *values;
+};
+/* Returns the committed value of a variable, or NULL. The caller frees it. */
+char *kept_value(const struct own_values *own, const struct values *committed, const char *name);
+/* Refuses a kept variable in a setting that is new or has changed, and prints what is kept. Call it
+ * before own_apply(). */
+int kept_check(const struct keeping *keeping);
+/* Warns of each variable that returns to an earlier value. Call it after versions_choose(). */
+void kept_warn_of_earlier(const struct values *values);
 
 /* --- compare.c */
 

@@ -676,13 +676,62 @@ static void failed_branch(void)
 	set_secret("pr/compose-secret-file", "own-file");
 	cluster.deploy_exit = EXIT_FAILED;
 	is_int(run_line(BRANCH), EXIT_FAILED, "a branch fails");
-	stores("pr", "ployz-branch-", false);
+	stores("pr", "ployz-branch-env-", false);
 	stores("pr", "compose-env-", false);
 	stores("pr", "compose-secret-file: own-file", true);
 	runs_with("shop", PRODUCTION("info"));
 	cluster.deploy_exit = EXIT_UNKNOWN;
 	is_int(run_line(BRANCH), EXIT_UNKNOWN, "a branch that may still commit");
-	stores("pr", "ployz-branch-env: ", true);
+	stores("pr", "ployz-branch-env-web: ", true);
+	cluster_end();
+}
+
+static void deploy_after_failed_branch(void)
+{
+	begin_shop();
+	set_secret("pr/compose-secret-file", "own-file");
+	cluster.deploy_exit = EXIT_FAILED;
+	is_int(run_line(BRANCH), EXIT_FAILED, "a branch fails");
+	cluster.deploy_exit = EXIT_DONE;
+	for (int i = 0; i < 2; i++) {
+		should("deploy --namespace pr");
+		is_branch_with("pr", OWN("own", "info"));
+	}
+	cluster_end();
+}
+
+/* --- a checkout without the secret files */
+
+static void kept_variables(void)
+{
+	begin_branch();
+	ok(unlink(".env") == 0 && unlink("key.txt") == 0, "the secret files are absent");
+	refuses("deploy", EXIT_USAGE, "is not set now");
+	should("deploy --keep-variables");
+	prints("kept from the committed revision: HOST, KEY, LEVEL, NAME, secret "
+	       "compose-secret-file");
+	runs_with("shop", PRODUCTION("info"));
+	write_file(".env", "LEVEL=debug\n");
+	should("deploy --namespace pr --keep-variables");
+	is_branch_with("pr", OWN("own", "debug"));
+	write_file(".env", "HOST=other\n");
+	refuses("deploy --keep-variables", EXIT_USAGE, "`web env URL` has changed");
+	cluster_end();
+}
+
+static void earlier_values(void)
+{
+	begin_shop();
+	write_file(".env", DOTENV("debug"));
+	should("deploy");
+	omits("earlier value");
+	write_file(".env", DOTENV("info"));
+	cluster.is_read_only = true;
+	should("deploy --dry-run");
+	omits("earlier value");
+	cluster.is_read_only = false;
+	should("deploy");
+	prints("variable LEVEL returns to an earlier value");
 	cluster_end();
 }
 
@@ -797,6 +846,9 @@ int main(void)
 	deployed_values();
 	own_secret_without_effect();
 	failed_branch();
+	deploy_after_failed_branch();
+	kept_variables();
+	earlier_values();
 	secrets_of_manifest();
 	promotion();
 	approved_values();

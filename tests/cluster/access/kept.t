@@ -1,0 +1,115 @@
+#!/bin/sh
+# test: long, 30 s; needs: clients
+# A job deploys without the project's secret files, and own values outlast a failed branch.
+# shellcheck disable=SC2016 # the variables are those of Compose and of the containers
+. tests/cluster/access/access.sh
+
+runs_with() { # runs_with NS LINE…
+	should ctl exec "$1/web" -- sh -c 'env; for file in /run/secrets/* /app/tls.key; do cat $file; echo; done'
+	shift
+	for line; do
+		grep -qxF -e "$line" "$work/output" || wrong "no line $line: $(cat "$work/output")"
+	done
+}
+# A checkout has only the Compose file, to which the script for sed is applied.
+checkout() { # checkout [SCRIPT]
+	cd "$work/checkout" || bail 'cannot enter the checkout'
+	sed "${1-}" "$work/shop/compose.yaml" >compose.yaml
+}
+original() {
+	cd "$work/shop" || bail 'cannot enter the project'
+}
+
+access_start 1
+mkdir "$work/shop" "$work/checkout"
+original
+cat >compose.yaml <<'END'
+name: shop
+services:
+  web:
+    image: localhost/site:1
+    command: [sh, -c, 'test "$$MAIL" != broken && exec testsvc', '${PASSWORD}']
+    stop_grace_period: 0s
+    x-ployz: {ready: {running: 500ms}}
+    env_file: app.env
+    environment:
+      EDITION: one
+      KEY: ${KEY:?}
+      URL: ${URL}
+      MAIL: ${MAIL:-default}
+      LOGIN: shop:${PASSWORD}@db${OPTIONAL}
+    secrets: [file, variable]
+    volumes: ['./tls.key:/app/tls.key:ro']
+secrets: {file: {file: file.txt}, variable: {environment: PASSWORD}}
+END
+printf '%s\n' KEY=first-key PASSWORD=password HOST=live.test 'URL=https://${HOST}/' MAIL=live >.env
+printf '%s\n' LINE=of-file EMPTY= >app.env
+echo file-value >file.txt
+echo tls-value >tls.key
+should ctl deploy
+add_key ci --namespaces 'pr-*' --branch-from shop
+add_key reader --read-only
+prepared production
+
+checkout
+fails 'required variable KEY' ctl deploy
+should ctl plan --keep-variables
+prints '^kept from the committed revision: EMPTY, KEY, LINE, MAIL, PASSWORD, URL, secret compose-file-tls-key, secret compose-secret-file$'
+should key reader plan --keep-variables
+checkout s/one/two/
+KEY=second-key should ctl deploy --keep-variables
+lacks 'first-key|earlier value'
+runs_with shop EDITION=two KEY=second-key URL=https://live.test/ MAIL=live LOGIN=shop:password@db LINE=of-file EMPTY= \
+	file-value password tls-value
+case_result 'a deploy keeps what it is not given'
+
+refused() { # refused REGEX SCRIPT
+	checkout "$2"
+	fails "$1" ctl deploy --keep-variables
+	lacks 'second-key|password'
+}
+refused 'variable KEY: .web env COPY. is new' 's/EDITION: one/COPY: ${KEY}/'
+refused 'variable NEW: .web env COPY. is new' 's/EDITION: one/COPY: ${NEW}/'
+refused 'variable PASSWORD: .web env LOGIN. has changed' s/@db/@other/
+refused 'variable KEY: its value is not secret here' 's/site:1/site:${KEY}/'
+refused 'variable KEY: its value is not secret here' 's/env_file:/labels: [a=$KEY]\n    &/'
+refused 'variable KEY: its value is not secret here' 's/env_file:/build: {args: [KEY]}\n    &/'
+refused 'cannot read file.txt' 's/\[file,/[{source: file, target: other},/'
+case_result 'refused: a kept value in a new, a changed or a readable place'
+
+original
+key reader plan >"$work/output" 2>&1
+lacks earlier
+should ctl deploy --dry-run
+prints '^warning: variable KEY returns to an earlier value'
+KEY=third-key should ctl deploy --dry-run
+lacks earlier
+case_result 'an old .env causes a warning, but not for a read-only key'
+
+checkout s/one/preview/
+echo HOST=own.test >"$work/own.env"
+should key ci branch shop pr-1 --env-file "$work/own.env" --env web/PASSWORD=own
+prints 'committed revision'
+should key ci deploy --namespace pr-1 --keep-variables
+runs_with pr-1 EDITION=preview KEY=second-key URL=https://own.test/ LOGIN=shop:own@db LINE=of-file file-value
+should key ci plan --namespace pr-1 --keep-variables
+should key ci branch shop pr-2
+should key ci deploy --namespace pr-2 --keep-variables
+runs_with pr-2 EDITION=preview KEY=second-key LOGIN=shop:password@db
+case_result 'a preview keeps its own committed values'
+
+original
+echo MAIL=broken >"$work/own.env"
+fails 'pr-3 keeps its own variables' key ci branch shop pr-3 --env-file "$work/own.env" --env KEY=own-key
+set_secret pr-3/ployz-branch-env MAIL=own
+should key ci deploy --namespace pr-3
+runs_with pr-3 KEY=own-key MAIL=own
+set_secret pr-3/compose-secret-file own-file
+should key ci deploy --namespace pr-3
+should key ci rollback pr-3 --to 1
+runs_with pr-3 KEY=own-key MAIL=own own-file
+should key ci branch pr-3 pr-4
+should key ci deploy --namespace pr-4
+runs_with pr-4 KEY=own-key MAIL=own own-file
+case_result 'own values apply after a failed branch, also in a rollback and in a branch of that namespace'
+done_testing
