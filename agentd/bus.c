@@ -6,6 +6,7 @@
 #include "agentd/image/bases.h"
 #include "agentd/instance/succession.h"
 #include "agentd/reseal.h"
+#include "lib/model/rules/safeguards.h"
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
 {
@@ -241,6 +242,7 @@ static struct control *control_of_order(struct agentd *agentd, const struct agen
 	fact->digest = xstrdup(order->digest);
 	fact->hash = service_hash(order->service, order->digest);
 	fact->exit_code = -1;
+	fact->internal = order->internal;
 	if (order->address_of)
 		fact->address = xstrdup(facts_get(agentd->facts, order->address_of)->address);
 	for (size_t i = 0; i < order->service->n_ports; i++) {
@@ -330,6 +332,22 @@ static bool may_repeat(struct bus_call *call, const struct control *control,
 	return false;
 }
 
+static bool can_isolate(struct bus_call *call, const struct agentd *agentd, const char *ns,
+			const struct service *service)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!filter_isolates(agentd->config))
+		failure_set(&failure, FAILURE_REFUSED,
+			    "remove `isolation = off` from its ployz.conf, and restart agentd",
+			    "cannot isolate namespace %s: machine %s has no packet filter", ns,
+			    agentd->config->daemon.machine);
+	else if (safeguards_check_service(ns, service, &failure) == 0)
+		return true;
+	bus_call_fail(call, &failure);
+	return false;
+}
+
 static void execute_start(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -356,6 +374,8 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 		if (!engine_available(call, agentd) ||
 		    !may_start(call, agentd, order->command.ns, order->service) ||
 		    !is_own_id(call, order) ||
+		    (order->internal &&
+		     !can_isolate(call, agentd, order->command.ns, order->service)) ||
 		    !is_permitted(call, &order->command, order->service, order->volumes,
 				  order->n_volumes) ||
 		    !is_within_policy(call, agentd, &order->command, order->service) ||
@@ -385,6 +405,7 @@ static void execute_run(struct bus_call *call, void *object, void *userdata)
 
 	if (!engine_available(call, agentd) ||
 	    !may_start(call, agentd, order->command.ns, order->service) ||
+	    (order->internal && !can_isolate(call, agentd, order->command.ns, order->service)) ||
 	    !is_permitted(call, &order->command, order->service, order->volumes,
 			  order->n_volumes) ||
 	    !is_within_policy(call, agentd, &order->command, order->service))

@@ -5,6 +5,7 @@
 #include <openssl/x509v3.h>
 
 #include "lib/model/gateway/tls.h"
+#include "lib/model/gateway/passwords.h"
 #include "lib/ployz.h"
 
 #define HOUR_S 3600LL
@@ -49,12 +50,5 @@ char *x509_request(const char *key, const char *host);
 /* Returns a certificate and its new key: for a host, or of a new CA if `host` is NULL. It is
  * self-signed if `ca` is NULL. */
 char *x509_issue(const struct bundle *ca, const char *host, int64_t now_s);
-
-/* --- passwords.c (pure) */
-
-/* Reads lines USER:PASSWORD, and sets *ret to their digests (see struct supply_item), which the
- * caller owns. Returns like bundle_read(). */
-int passwords_read(const char *text, size_t size, const char *salt, char ***ret,
-		   struct failure *failure);
 
 #endif

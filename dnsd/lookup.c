@@ -357,11 +357,24 @@ static int lookup_verdict(const struct zone *zone, const struct caller *caller,
 	return lookup_below(name, caller->candidate && streq(caller->ns, name->ns), ret);
 }
 
+static bool is_withheld(const struct zone *zone, const struct caller *caller,
+			const struct lookup *found)
+{
+	const struct zone_namespace *own = caller->ns ? zone_find(zone, caller->ns) : NULL;
+
+	if (!own || !own->internal)
+		return false;
+	return found->verdict == LOOKUP_FORWARD || (found->ns && found->ns != own) ||
+	       (found->host && found->host->ns != own);
+}
+
 void lookup(const struct zone *zone, const struct caller *caller, const struct name *name,
 	    uint16_t type, struct lookup *ret)
 {
 	*ret = (struct lookup){ .own = caller->service };
 	ret->verdict = lookup_verdict(zone, caller, name, type, ret);
+	if (is_withheld(zone, caller, ret))
+		*ret = (struct lookup){ .verdict = LOOKUP_WITHHELD };
 }
 
 bool lookup_is_committed(const struct lookup *lookup)
@@ -509,6 +522,9 @@ char *lookup_why(const struct lookup *lookup, const struct name *name, const str
 		return xstrdup("no container has this address");
 	case LOOKUP_UNKNOWN:
 		return xasprintf("cannot decode the head of namespace %s", ns);
+	case LOOKUP_WITHHELD:
+		return xasprintf("%s is an internal branch, and resolves only its own names",
+				 caller->ns);
 	case LOOKUP_INVALID:
 		break;
 	}

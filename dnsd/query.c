@@ -99,6 +99,20 @@ static bool is_newcomer(const struct dnsd *dnsd, const struct zone *zone,
 	       zone_is_on(zone, dnsd->machine, *ret);
 }
 
+/* Whether the client may be a container of an internal branch whose fact has not arrived. Its
+ * address may still belong to an instance that has ended. */
+static bool may_be_internal(const struct dnsd *dnsd, const struct zone *zone,
+			    const struct client *client, uint32_t *ret_address)
+{
+	const struct zone_host *host = NULL;
+
+	if (!address_ipv4(&client->from, ret_address) || *ret_address == dnsd->bridge ||
+	    !zone_is_on(zone, dnsd->machine, *ret_address))
+		return false;
+	host = zone_host(zone, *ret_address);
+	return (!host || zone_host_has_ended(host)) && zone_has_internal(zone, dnsd->machine);
+}
+
 /* Like answer_make, but uses the memo. */
 static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zone,
 				       const struct answer_caller *caller, const uint8_t *wire,
@@ -153,6 +167,11 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		    zone_has_open_deploy(zone) &&
 		    defer_query(dnsd, client, address, wire, size, answer_deferred))
 			return false;
+		if (may_be_internal(dnsd, zone, client, &address)) {
+			*ret_size = answer_refuse(wire, size, KNOT_RCODE_SERVFAIL, false, out);
+			return !may_defer ||
+			       !defer_query(dnsd, client, address, wire, size, answer_deferred);
+		}
 		dnsd->counts.forwarded++;
 		return upstream_query(dnsd, client, share_of(dnsd, client, &caller), wire, size,
 				      *ret_size, out, ret_size);

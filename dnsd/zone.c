@@ -6,6 +6,7 @@
 
 #include "lib/base/address.h"
 #include "lib/model/rules/domain.h"
+#include "lib/model/rules/safeguards.h"
 
 static size_t bucket_of(uint32_t address)
 {
@@ -408,6 +409,7 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 				role = ZONE_CANDIDATE;
 				build_candidate(ns, item->key, fact);
 			}
+			ns->internal |= fact->internal && fact->state != INSTANCE_GONE;
 			build_host(zone, ns, fact, role);
 		}
 	}
@@ -502,6 +504,7 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		build_aliases(&ns->open_aliases, ns->head->open->services,
 			      ns->head->open->n_services);
 	}
+	ns->internal = ns->head && safeguards_is_internal(ns->head);
 	build_compose_names(ns);
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
@@ -555,6 +558,17 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 		if (service->slots[i].slot == slot)
 			return &service->slots[i];
 	return NULL;
+}
+
+bool zone_has_internal(const struct zone *zone, const char *machine)
+{
+	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));) {
+		const struct zone_namespace *ns = item->value;
+
+		if (ns->internal && (ns->open || map_get(&ns->facts, machine)))
+			return true;
+	}
+	return false;
 }
 
 bool zone_has_open_deploy(const struct zone *zone)

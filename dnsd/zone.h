@@ -75,8 +75,9 @@ struct zone_namespace {
 	struct map facts;	 /* machine → struct instances, borrowed from the view */
 	bool dirty;
 	/* zone_settle derives the remaining fields. */
-	bool unknown; /* a head exists but is undecodable or still waiting */
-	char *deploy; /* deploy of the committed head */
+	bool internal; /* it is an internal branch */
+	bool unknown;  /* a head exists but is undecodable or still waiting */
+	char *deploy;  /* deploy of the committed head */
 	int64_t revision;
 	struct map services;   /* name → struct zone_service: committed services */
 	char *open;	       /* the open deploy, or NULL */
@@ -149,6 +150,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 const struct zone_host *zone_host(const struct zone *zone, uint32_t address);
 /* Whether any namespace has an open deploy. */
 bool zone_has_open_deploy(const struct zone *zone);
+/* Whether an internal branch may be starting a container on this machine. */
+bool zone_has_internal(const struct zone *zone, const char *machine);
 /* Whether the instance is stopped or failed; it then has no PTR record. */
 bool zone_host_has_ended(const struct zone_host *host);
 /* Whether the address (host order) is in the subnet of any member, or of the given machine. */
@@ -234,7 +237,8 @@ enum lookup_verdict {
 	LOOKUP_NO_PORT,
 	LOOKUP_NO_HOST,
 	LOOKUP_INVALID,
-	LOOKUP_UNKNOWN, /* no head is in effect, so NXDOMAIN could be wrong */
+	LOOKUP_WITHHELD, /* an internal branch asks for a name that is not its own */
+	LOOKUP_UNKNOWN,	 /* no head is in effect, so NXDOMAIN could be wrong */
 };
 /* Selects the slots of `service` that form the answer. */
 enum lookup_set {

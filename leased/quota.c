@@ -7,6 +7,7 @@
 #include "leased/leased.h"
 
 #include "lib/model/manifest/policy.h"
+#include "lib/model/rules/rehearsal-name.h"
 #include "lib/store/streams.h"
 
 struct quota {
@@ -123,7 +124,8 @@ static void on_policy(const struct failure *failure, const struct stream_entry *
 struct quota *quota_check(struct bus *bus, const struct secret *next, size_t size, quota_fn fn,
 			  void *userdata)
 {
-	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, next->ns, NULL);
+	_cleanup_free_ char *owner = rehearsal_owner(next->ns);
+	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, owner, NULL);
 	struct quota *quota = xcalloc(1, sizeof(*quota));
 
 	quota->bus = bus;

@@ -4,6 +4,7 @@
 
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/rehearsal-name.h"
 
 struct gathering {
 	LIST_ENTRY(gathering) entry;
@@ -43,7 +44,8 @@ static void answer(struct gathering *g)
 	const char *ns = g->request->manifest->ns;
 	const struct namespace_entry *own = snapshot_namespace(s, ns);
 	const struct assumptions *assumed = g->request->assumed;
-	const struct policy *policy = map_get(&s->policies, ns);
+	_cleanup_free_ char *owner = rehearsal_owner(ns);
+	const struct policy *policy = map_get(&s->policies, owner);
 	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
 	const struct stamp *backups = map_get(&s->stamps, subject);
 	_cleanup_(views_clear) struct views views = { .n_others = 0 };

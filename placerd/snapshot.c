@@ -4,6 +4,7 @@
 
 #include "lib/model/gateway/pause.h"
 #include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/rehearsal-name.h"
 
 struct snapshot_reading {
 	char *ns;      /* the planned namespace; NULL: all */
@@ -205,9 +206,10 @@ static void finish(struct snapshot *s, const struct failure *failure)
 
 static void check_namespace(struct snapshot *s, struct failure *failure)
 {
-	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, s->reading->ns, NULL);
-	_cleanup_free_ char *set_policy = xasprintf(
-		"set the policy again with `ployzctl ns policy %s KEY=VALUE`", s->reading->ns);
+	_cleanup_free_ char *owner = rehearsal_owner(s->reading->ns);
+	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, owner, NULL);
+	_cleanup_free_ char *set_policy =
+		xasprintf("set the policy again with `ployzctl ns policy %s KEY=VALUE`", owner);
 	const char *policy_error = map_get(&s->view.errors, policy);
 
 	warn_paused(s);
@@ -351,7 +353,9 @@ static char **filters_of(const struct snapshot_scope *scope)
 		strv_push(&filters, subject_filter(SUBJECT_ROUTE));
 	}
 	if (scope->ns) {
-		strv_push(&filters, subject_make(SUBJECT_POLICY, scope->ns, NULL));
+		_cleanup_free_ char *owner = rehearsal_owner(scope->ns);
+
+		strv_push(&filters, subject_make(SUBJECT_POLICY, owner, NULL));
 		strv_push(&filters, subject_make(SUBJECT_PAUSE, scope->ns, NULL));
 	} else {
 		strv_push(&filters, subject_filter(SUBJECT_POLICY));

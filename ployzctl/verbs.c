@@ -18,6 +18,7 @@
 #include "ployzctl/cluster/store/store.h"
 #include "ployzctl/data/failover/failover.h"
 #include "ployzctl/data/redeploy/redeploy.h"
+#include "ployzctl/data/redeploy/rehearsal.h"
 #include "ployzctl/data/volumes/volumes.h"
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/meta/completion/completion.h"
@@ -32,6 +33,16 @@
 
 static const struct config_row yes_rows[] = { OPTION_YES(""), CONFIG_END };
 static const struct verb_options options_yes = { yes_rows, 0, NULL };
+
+static int run_plan(struct ployzctl *ctl, const struct command *command)
+{
+	return verb_plan(ctl, command, rehearsal_run);
+}
+
+static int run_deploy(struct ployzctl *ctl, const struct command *command)
+{
+	return verb_deploy(ctl, command, rehearsal_run);
+}
 
 const struct verb verbs[] = {
 	{ "status", "[-v]", "Show the problems, the machines and the namespaces", verb_status, 0, 0,
@@ -52,14 +63,15 @@ const struct verb verbs[] = {
 	  SIZE_MAX, NULL, &options_logs, VERB_READS, VERB_LOG, VERBS_DAILY,
 	  "-f --since 10m shop/web" },
 	{ "plan",
-	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--no-build]",
-	  "Show what a deploy would do, and why; exit with 1 if there are changes", verb_plan, 0, 0,
+	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--no-build] "
+	  "[--rehearse]",
+	  "Show what a deploy would do, and why; exit with 1 if there are changes", run_plan, 0, 0,
 	  NULL, &options_plan, VERB_READS, 0, VERBS_DAILY, "-f shop.yaml" },
 	{ "deploy",
 	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
 	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v] "
-	  "[--pull] [SERVICE]...",
-	  "Deploy a namespace and show its progress", verb_deploy, 0, SIZE_MAX, NULL,
+	  "[--rehearse] [--pull] [SERVICE]...",
+	  "Deploy a namespace and show its progress", run_deploy, 0, SIZE_MAX, NULL,
 	  &options_deploy, VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
 	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--dry-run] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, 1, 1,
@@ -563,6 +575,7 @@ static void enable_status(const struct ployzctl *ctl, const struct command *comm
 static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 {
 	const struct verb *verb = ctl->verb;
+	struct verb running = *verb;
 	_cleanup_(arguments_clear) struct command command = { .argc = argc, .argv = argv };
 	int code = ctl->schedule ? schedulable_admit(ctl) : 0;
 
@@ -574,9 +587,13 @@ static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 		return EXIT_DONE;
 	if (code)
 		return verb->flags & VERB_COMMAND ? EXIT_OWN_FAILURE : code;
+	if (arguments_value(&command, "rehearse"))
+		running.effect = VERB_WRITES;
+	ctl->verb = &running;
 	enable_status(ctl, &command);
 	code = verb->run(ctl, &command);
-	if (verb->effect == VERB_READS && bus_asked_change(ctl->bus))
+	ctl->verb = verb;
+	if (running.effect == VERB_READS && bus_asked_change(ctl->bus))
 		return session_refuse(
 			FAILURE_BUG, "run `ployzctl events` to see it",
 			"cannot run `%s`: it has requested a change, but may only read",

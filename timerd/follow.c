@@ -19,6 +19,7 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	struct timerd *timerd = userdata;
 	struct stream_entry entry = { subject, sequence, 0, data, size };
 
+	timerd->follow_ops->expiries_take(timerd->expiries, &entry);
 	if (timetable_take(&timerd->timetable, &entry) ||
 	    timerd->follow_ops->alerts_take(timerd->alerts, &entry) ||
 	    timerd->follow_ops->backups_take(timerd->backups, &entry))

@@ -48,6 +48,7 @@ static void on_advance(void *userdata)
 	turns_advance(timerd);
 	tasks_advance(timerd);
 	backups_advance(timerd->backups);
+	expiries_advance(timerd->expiries);
 	alerts_advance(timerd->alerts);
 	if (timerd->daemon->stopping && !turns_running(timerd))
 		sd_event_exit(timerd->loop, 0);
@@ -76,6 +77,7 @@ static void timerd_clear(struct timerd *timerd)
 		task_free(LIST_FIRST(&timerd->tasks));
 	turns_free(timerd);
 	backups_free(timerd->backups);
+	expiries_free(timerd->expiries);
 	alerts_free(timerd->alerts);
 	offsite_clear(timerd);
 	outages_clear(timerd);
@@ -97,6 +99,7 @@ static const struct follow_ops follow_ops = {
 	.alerts_take = alerts_take,
 	.alerts_count = alerts_count,
 	.backups_take = backups_take,
+	.expiries_take = expiries_take,
 	.turn_changed = turn_changed,
 	.turns_reconsider = turns_reconsider,
 };
@@ -122,6 +125,7 @@ static int run(int argc, char **argv)
 	timerd.clock = clock_new(&timerd);
 	timerd.alerts = alerts_new(&timerd);
 	timerd.backups = backups_new(&timerd);
+	timerd.expiries = expiries_new(&timerd);
 	daemon->may_end = may_end;
 	daemon->may_end_userdata = &timerd;
 	read_operator(&timerd);

@@ -100,6 +100,7 @@ struct timerd {
 	const struct follow_ops *follow_ops; /* borrowed */
 	struct alerts *alerts;
 	struct backups *backups;
+	struct expiries *expiries;
 	struct map transfers; /* id → struct transfer; see offsite.c */
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
@@ -113,6 +114,7 @@ struct follow_ops {
 	bool (*alerts_take)(struct alerts *alerts, const struct stream_entry *entry);
 	size_t (*alerts_count)(const struct alerts *alerts);
 	bool (*backups_take)(struct backups *backups, const struct stream_entry *entry);
+	void (*expiries_take)(struct expiries *expiries, const struct stream_entry *entry);
 	void (*turn_changed)(struct timerd *timerd, const char *name);
 	void (*turns_reconsider)(struct timerd *timerd);
 };
@@ -295,6 +297,15 @@ bool backups_record(struct backups *backups, const struct offsite_state *state,
 		    uint64_t stored_usec);
 /* Call it after every event. */
 void backups_advance(struct backups *backups);
+
+/* --- expiries.c */
+
+struct expiries *expiries_new(struct timerd *timerd);
+void expiries_free(struct expiries *expiries);
+/* Takes an entry of the projection, and ignores it unless it is a head. */
+void expiries_take(struct expiries *expiries, const struct stream_entry *entry);
+/* Call it after every event. */
+void expiries_advance(struct expiries *expiries);
 
 /* --- bus.c */
 

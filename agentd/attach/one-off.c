@@ -71,7 +71,8 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 					   .service = service,
 					   .secrets = order->secrets,
 					   .n_secrets = order->n_secrets,
-					   .digest = order->digest };
+					   .digest = order->digest,
+					   .internal = order->internal };
 	one_off->name = container_run_name(&one_off->run);
 }
 

@@ -4,6 +4,7 @@
 #include "agentd/agentd.h"
 
 #include "lib/model/manifest/policy.h"
+#include "lib/model/rules/rehearsal-name.h"
 
 struct policy_seen {
 	struct policy *policy; /* NULL: the policy cannot be decoded */
@@ -99,11 +100,18 @@ static int refuse(enum failure_code code, const char *ns, const struct service *
 			   service->name, ns, why);
 }
 
+static const struct policy_seen *policy_of(const struct agentd *agentd, const char *ns)
+{
+	_cleanup_free_ char *owner = rehearsal_owner(ns);
+
+	return map_get(&agentd->policies, owner);
+}
+
 int policies_permit(const struct agentd *agentd, const struct agent_command *command,
 		    const struct service *service, struct failure *failure)
 {
 	const char *ns = command->ns;
-	const struct policy_seen *seen = map_get(&agentd->policies, ns);
+	const struct policy_seen *seen = policy_of(agentd, ns);
 	const struct policy *policy = seen ? seen->policy : NULL;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
@@ -122,7 +130,7 @@ int policies_permit(const struct agentd *agentd, const struct agent_command *com
 int policies_permit_privileges(const struct agentd *agentd, const char *ns,
 			       const struct service *service, struct failure *failure)
 {
-	const struct policy_seen *seen = map_get(&agentd->policies, ns);
+	const struct policy_seen *seen = policy_of(agentd, ns);
 	const struct privileges *given = seen && seen->policy ? &seen->policy->privileges : NULL;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_free_ char *text = NULL;

@@ -122,6 +122,7 @@ void runs_publish(struct facts *facts, const struct agent_run *order, const char
 		fact->image = xstrdup(order->service->image);
 		fact->digest = xstrdup(order->digest);
 		fact->exit_code = -1;
+		fact->internal = order->internal;
 		fact = facts_add(facts, fact);
 	}
 	free(fact->container);

@@ -18,7 +18,7 @@ struct gathered {
 	size_t n_ports;
 	struct filter_link *links;
 	size_t n_links;
-	char **internal;
+	char **internal, **enclosed;
 	struct map addresses; /* addresses added so far; a duplicate would fail the transaction */
 	struct map macs;      /* MAC address → address of a local container, borrowed */
 	const char *bridge;   /* the bridge's address */
@@ -37,6 +37,7 @@ static void gathered_clear(struct gathered *all)
 	free(all->ports);
 	free(all->links);
 	strv_free(all->internal);
+	strv_free(all->enclosed);
 }
 
 /* --- containers */
@@ -73,6 +74,8 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 {
 	bool guarded = entry->machine && map_get(all->unconfirmed, entry->machine);
 
+	if (entry->internal)
+		strv_push_unique(&all->enclosed, xstrdup(entry->ns));
 	for (char **source = entry->sources; source && *source; source++)
 		pairs_add(&all->branches, entry->ns, *source);
 	for (size_t i = 0; i < entry->n_items; i++) {
@@ -100,9 +103,16 @@ static void find_internal(const struct agentd *agentd, struct gathered *all)
 		const struct control *control = i->value;
 
 		add_internal(all, control->service, control->fact->address);
+		if (control->fact->internal)
+			strv_push_unique(&all->enclosed, xstrdup(control->fact->ns));
 	}
-	for (struct map_item *i = NULL; (i = map_next(&agentd->network.commands, i));)
-		add_internal(all, ((const struct agent_run *)i->value)->service, i->key);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->network.commands, i));) {
+		const struct agent_run *order = i->value;
+
+		add_internal(all, order->service, i->key);
+		if (order->internal)
+			strv_push_unique(&all->enclosed, xstrdup(order->command.ns));
+	}
 }
 
 /* --- ports of the machine */
@@ -311,6 +321,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	model.links = all.links;
 	model.n_links = all.n_links;
 	model.internal = all.internal;
+	model.enclosed = all.enclosed;
 	return filter_rules(&model);
 }
 

@@ -40,6 +40,8 @@ bool filter_permits(const struct reach *reach, bool open, const char *ns, const 
 static bool permits(const struct filter_model *model, const struct reach *reach, const char *ns,
 		    const char *from)
 {
+	if (strv_contains(model->enclosed, ns) || strv_contains(model->enclosed, from))
+		return streq(ns, from);
 	for (size_t i = 0; i < model->branches.count; i++)
 		if (streq(model->branches.items[i].key, from) &&
 		    streq(model->branches.items[i].value, ns))
@@ -463,6 +465,60 @@ static void put_internal(const struct filter_model *model, struct strbuf *rules)
 		      model->bridge, model->mesh ? model->mesh : "lo", model->bridge);
 }
 
+/* Writes the set of an internal branch, and adds its rule and its local containers. */
+static void put_enclosure(const struct filter_model *model, const char *ns, struct elements *local,
+			  struct strbuf *accepted, struct strbuf *rules)
+{
+	_cleanup_free_ char *set = xasprintf("in-%s", ns);
+	struct elements all = { 0 };
+	bool is_here = false;
+
+	for (size_t i = 0; i < model->n_containers; i++)
+		is_here |= model->containers[i].local && streq(model->containers[i].ns, ns);
+	for (size_t i = 0; is_here && i < model->n_containers; i++) {
+		const struct filter_container *container = &model->containers[i];
+
+		if (!streq(container->ns, ns))
+			continue;
+		element(&all, "%s", container->address);
+		if (container->local)
+			element(local, "%s", container->address);
+	}
+	if (!is_here)
+		return;
+	put_set(rules, "set", set, "ipv4_addr", &all);
+	strbuf_printf(accepted, "\t\tip saddr @%s ip daddr @%s accept\n", set, set);
+}
+
+/* The containers of an internal branch may answer, connect to each other, and ask this machine's
+ * resolver. The hook precedes the engine's translation of published ports. A packet for an unknown
+ * container is dropped, so that it is sent again when the tables have that container. */
+static void put_enclosed(const struct filter_model *model, struct strbuf *rules)
+{
+	_cleanup_(strbuf_clear) struct strbuf accepted = STRBUF_INIT;
+	struct elements local = { 0 };
+
+	for (char *const *ns = model->enclosed; ns && *ns; ns++)
+		put_enclosure(model, *ns, &local, &accepted, rules);
+	if (!local.count)
+		return;
+	put_set(rules, "set", "enclosed", "ipv4_addr", &local);
+	strbuf_printf(rules,
+		      "\tchain enclosure {\n"
+		      "\t\tct direction reply accept\n"
+		      "%s"
+		      "\t\tip daddr %s meta l4proto { 6, 17 } th dport 53 accept\n"
+		      "\t\tip daddr %s ip daddr & 0.0.0.255 != 0.0.0.1 drop\n"
+		      "\t\tmeta l4proto tcp reject with tcp reset\n"
+		      "\t\treject with icmp type net-unreachable\n"
+		      "\t}\n"
+		      "\tchain enclosures {\n"
+		      "\t\ttype filter hook prerouting priority -155; policy accept;\n"
+		      "\t\tiifname \"%s\" ip saddr @enclosed goto enclosure\n"
+		      "\t}\n",
+		      accepted.text, model->address, model->pool, model->bridge);
+}
+
 /* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on
  * ports from 32768. */
 static void put_machines(const struct filter_model *model, struct strbuf *rules)
@@ -622,6 +678,7 @@ char *filter_rules(const struct filter_model *model)
 			put_inet(model, network, &rules);
 		if (i == 1) {
 			put_internal(model, &rules);
+			put_enclosed(model, &rules);
 			put_addresses_kept(model, network, &rules);
 		}
 		strbuf_puts(&rules, "}\n");

@@ -2,6 +2,7 @@
  * store's entries. */
 #include "agentd/network/network.h"
 #include "lib/bus/head-decode.h"
+#include "lib/model/rules/safeguards.h"
 
 #define LONG_LIST 8 /* instances */
 
@@ -32,6 +33,7 @@ static struct filter_entry *entry_of_head(const struct head *head)
 	entry->ns = xstrdup(head->ns);
 	entry->sources = head_sources(head);
 	entry->tls = head_has_tls(head);
+	entry->internal = safeguards_is_internal(head);
 	for (size_t i = 0; i < head->n_routes; i++)
 		entry->http |= head->routes[i].host != NULL;
 	for (size_t i = 0; i < head->n_routes; i++)
@@ -61,6 +63,7 @@ static struct filter_entry *entry_of_instances(const struct instances *instances
 		item = array_add(entry->items, entry->n_items);
 		item->service = xstrdup(instance->service);
 		item->address = xstrdup(instance->address);
+		entry->internal |= instance->internal;
 	}
 	return entry;
 }

@@ -341,6 +341,11 @@ static bool is_off(const struct agentd_config *config)
 	return !config->isolation || streq(config->isolation, FILTER_OFF);
 }
 
+bool filter_isolates(const struct agentd_config *config)
+{
+	return !is_off(config);
+}
+
 static int check_ports(const char *option, char *const *values)
 {
 	int64_t port;

@@ -73,6 +73,7 @@ struct filter_model {
 	const struct filter_link *links;
 	size_t n_links;
 	char *const *internal; /* addresses of local containers that must not reach the outside */
+	char *const *enclosed; /* the internal branches, whose containers reach only each other */
 };
 /* Commands for nft that replace both tables in one transaction; owned by the caller. */
 char *filter_rules(const struct filter_model *model);
@@ -93,8 +94,9 @@ struct filter_entry { /* the last entry of one subject */
 	char **sources;	  /* for a head: the namespaces from which it is branched */
 	int64_t *listens; /* for a head: the ports of its tcp routes */
 	size_t n_listens;
-	bool tls;  /* for a head: a route needs the HTTPS port */
-	bool http; /* for a head: it has an HTTP route */
+	bool tls;      /* for a head: a route needs the HTTPS port */
+	bool http;     /* for a head: it has an HTTP route */
+	bool internal; /* it is of an internal branch */
 	struct filter_seen {
 		char *service;
 		char *address;	    /* set for a container */
@@ -197,6 +199,7 @@ struct filter_ops {
 /* Leaves *ret unset if isolation is off and there is no mesh. Returns 0, or a negative errno after
  * logging the reason. */
 int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filter **ret);
+bool filter_isolates(const struct agentd_config *config);
 /* Validates the options of the filter. Returns like filter_new. */
 int filter_check_values(const struct agentd_config *config);
 void filter_free(struct filter *filter);

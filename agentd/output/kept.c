@@ -255,7 +255,8 @@ bool kept_is_behind(const struct kept *kept, const struct agent_logs *request)
 static bool is_new_removal(const struct kept_removal *last, const struct head *head)
 {
 	return agent_logs_removal(head) > last->revision ||
-	       (!head->n_services && head->open && operation_has(head->open->verb, TRAIT_REMOVES) &&
+	       (!head->n_services && !head_is_rehearsal(head) && head->open &&
+		operation_has(head->open->verb, TRAIT_REMOVES) &&
 		head->open->epoch > last->first_epoch);
 }
 

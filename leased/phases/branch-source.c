@@ -1,7 +1,9 @@
 /* The `origin` and `recheck` phases: read the head of a branch's source before and after its data
  * is captured. A branch does not take the source's lease, so it never delays a deploy there; it
- * fails instead if the data may not belong to the revision that it runs. */
+ * fails instead if the data may not belong to the revision that it runs. `origin` also applies the
+ * safeguards of a branch, to every deploy of it. */
 #include "leased/phases/phases.h"
+#include "lib/model/rules/safeguards.h"
 
 static enum phase_result refuse(struct rollout *r, enum failure_code code, char *hint, char *reason)
 {
@@ -18,7 +20,7 @@ static bool names_copies(const struct head *head, const struct lineage *lineage)
 		const struct fill *fill = &lineage->volumes[i];
 		const struct head_volume *record = head_volume(head, fill->volume, fill->from);
 
-		if (!record || record->generation != fill->generation)
+		if (!fill->snapshot && (!record || record->generation != fill->generation))
 			return false;
 	}
 	return true;
@@ -41,8 +43,24 @@ static enum phase_result judge(struct rollout *r, const struct head *head)
 	return PHASE_DONE;
 }
 
+/* A released ployzctl does not know them, and an earlier revision may lack them. */
+static int apply_safeguards(struct rollout *r, struct failure *failure)
+{
+	const struct lineage *lineage = rollout_lineage(r);
+
+	if (!lineage || !r->manifest || !lineage_needs_previews(lineage))
+		return 0;
+	safeguards_apply(lineage, r->base, r->manifest);
+	return safeguards_check(lineage, r->manifest, failure)
+		       ?: manifest_recheck(r->manifest, failure);
+}
+
 enum phase_result phase_origin_start(struct rollout *r)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (apply_safeguards(r, &failure) < 0)
+		return rollout_fail(r, &failure);
 	/* The volumes of a restored branch were imported before its deploy. */
 	if (!r->request->lineage || (rollout_recovers(r) && !(r->head && r->head->n_services)))
 		return PHASE_DONE;

@@ -13,7 +13,7 @@
 static bool takes_rounds(const struct move *move)
 {
 	return !move_is_clone(move) && move->method != METHOD_ADOPT &&
-	       (move->survey.role != ROLE_RESTORE || move_captures(&move->survey));
+	       (!move_reads_snapshot(&move->survey) || move_captures(&move->survey));
 }
 
 static enum phase_result poll_pass(struct rollout *r, struct move *move)

@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/rules/rehearsal-name.h"
 
 /* The members of struct deploy_request that only some subjects permit. */
 enum members {
@@ -119,6 +120,15 @@ static int check_relocation(const struct deploy_request *request, struct failure
 	return check_namespace(request, failure);
 }
 
+static bool is_rehearsal(const struct deploy_request *request)
+{
+	const struct lineage *lineage = request->lineage;
+	_cleanup_free_ char *name = rehearsal_name(lineage->source);
+
+	return lineage->internal && lineage->expire && request->manifest &&
+	       streq(request->manifest->ns, name);
+}
+
 static int check_branch(const struct deploy_request *request, struct failure *failure)
 {
 	if (!request->lineage ||
@@ -126,6 +136,10 @@ static int check_branch(const struct deploy_request *request, struct failure *fa
 		return failure_set(
 			failure, FAILURE_INVALID, NULL,
 			"cannot execute the request: it must name another namespace as its source");
+	if (request->lineage->rehearsal && !is_rehearsal(request))
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "cannot execute the request: a rehearsal must be internal, "
+				   "expire, and be named after its source");
 	return check_manifest(request, failure);
 }
 

@@ -107,6 +107,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.finished = c->slot->finished,
 		.filled = filled,
 		.report_listening = ordering_awaits_listening(r, c),
+		.internal = rollout_is_internal(r),
 	};
 
 	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))

@@ -2,6 +2,7 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/expiry.h"
 #include "lib/model/rules/pauses.h"
 #include "lib/model/rules/hostname.h"
 
@@ -33,6 +34,41 @@ static int64_t facts_before(const struct rollout *rollout, const struct head *be
 	return before && before->generation == rollout->generation ? before->facts : 0;
 }
 
+static struct lineage *lineage_next(const struct rollout *rollout, const char *now)
+{
+	const struct deploy_request *request = rollout->request;
+	struct lineage *lineage = codec_copy(&lineage_schema, rollout_lineage(rollout));
+
+	if (!lineage)
+		return NULL;
+	if (request->lineage) {
+		free(lineage->deploy);
+		lineage->deploy = xstrdup(request->deploy);
+		free(lineage->operator_);
+		lineage->operator_ = xstrdup(request->operator_);
+		free(lineage->at);
+		lineage->at = xstrdup(rollout->taken ? rollout->taken : now);
+		free(steal(lineage->expires));
+	}
+	expiry_commit(lineage, request->verb, now);
+	return lineage;
+}
+
+/* A rehearsal has its lineage from its first entry on, so that it expires even without a commit. */
+static void open_rehearsal(const struct rollout *rollout, struct head *head, const char *now)
+{
+	const struct deploy_request *request = rollout->request;
+
+	if (!head_is_empty(head))
+		return;
+	if (request->lineage && request->lineage->rehearsal) {
+		lineage_free(head->lineage);
+		head->lineage = lineage_next(rollout, now);
+	} else if (head_is_rehearsal(head)) {
+		expiry_cancel(head->lineage);
+	}
+}
+
 struct head *head_opened(const struct rollout *rollout, const struct head *before,
 			 uint64_t sequence, const char *now, const char *nonce)
 {
@@ -58,9 +94,11 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->operator_ = xstrdup(request->operator_);
 	open->since = xstrdup(now);
 	open->sources = request->lineage ? lineage_sources(request->lineage) : NULL;
+	open->internal = request->lineage && request->lineage->internal;
 	open->yields = request_yields(request);
 	open->failover = failover_volumes(request, before);
 	head->open = open;
+	open_rehearsal(rollout, head, now);
 	stamp(head, rollout, now, nonce);
 	return head;
 }
@@ -308,29 +346,6 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 	pauses_take_manifest(head, rollout->manifest, base);
 }
 
-/* A namespace stays a branch until it is empty, and a deploy uses its name again. */
-static struct lineage *lineage_next(const struct rollout *rollout, const char *now)
-{
-	const struct deploy_request *request = rollout->request;
-	const struct head *base = rollout->base;
-	struct lineage *lineage;
-
-	if (!request->lineage)
-		return base && base->lineage &&
-				       (!head_is_empty(base) ||
-					operation_has(request->verb, TRAIT_GOES_BACK))
-			       ? codec_copy(&lineage_schema, base->lineage)
-			       : NULL;
-	lineage = codec_copy(&lineage_schema, request->lineage);
-	free(lineage->deploy);
-	lineage->deploy = xstrdup(request->deploy);
-	free(lineage->operator_);
-	lineage->operator_ = xstrdup(request->operator_);
-	free(lineage->at);
-	lineage->at = xstrdup(rollout->taken ? rollout->taken : now);
-	return lineage;
-}
-
 /* The pauses of jobs depend on both fields. `head` has its lineage. */
 static void add_origin(const struct rollout *rollout, struct head *head)
 {
@@ -443,6 +458,8 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_OFFSITE)));
 	if (needs_branches(head))
 		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_BRANCHES)));
+	if (head->lineage && lineage_needs_previews(head->lineage))
+		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_PREVIEWS)));
 	stamp(head, rollout, now, nonce);
 	return head;
 }

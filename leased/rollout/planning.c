@@ -44,6 +44,14 @@ void planning_ask(struct rollout *r, bool preview)
 	rpc_ask(r, &r->planning, SUBJECT_PLAN, r->self, &request, PLAN_USEC);
 }
 
+/* Such a deploy commits a later date, even if it changes nothing else. */
+static bool renews_branch(const struct rollout *r)
+{
+	const struct lineage *lineage = rollout_lineage(r);
+
+	return lineage && lineage->expire && operation_has(r->request->verb, TRAIT_NEW_CODE);
+}
+
 enum phase_result planning_poll(struct rollout *r)
 {
 	const struct plan *plan;
@@ -66,6 +74,7 @@ enum phase_result planning_poll(struct rollout *r)
 				     (long long)plan->head, r->ns, (unsigned long long)r->sequence);
 	plan_free(r->plan);
 	r->plan = codec_copy(&plan_schema, plan);
+	r->plan->changes |= renews_branch(r);
 	rpc_clear(&r->planning);
 	r->plans++;
 	return PHASE_DONE;

@@ -2,6 +2,7 @@
 #include "leased/rollout/rollout.h"
 #include "lib/model/problem/next.h"
 #include "lib/model/rules/older-reasons.h"
+#include "lib/model/rules/safeguards.h"
 
 const char *request_namespace(const struct deploy_request *request)
 {
@@ -370,4 +371,16 @@ bool rollout_is_stopped(struct rollout *r, const char *point)
 		rollout_note(r, "failpoint: waiting before phase %s", point);
 	r->stopped = stopped;
 	return stopped;
+}
+
+const struct lineage *rollout_lineage(const struct rollout *r)
+{
+	return r->request->lineage ?: safeguards_lineage(r->base, r->request->verb);
+}
+
+bool rollout_is_internal(const struct rollout *r)
+{
+	const struct lineage *lineage = rollout_lineage(r);
+
+	return lineage && lineage->internal;
 }

@@ -52,6 +52,9 @@ enum phase_result rollout_retry(struct rollout *rollout, const struct failure *f
 /* Polls the pending rollout->read and returns PHASE_DONE when it has an answer. After a transient
  * failure the read becomes idle, and the next poll sends it again. */
 enum phase_result rollout_poll_read(struct rollout *rollout);
+/* Returns the lineage (borrowed) with which the namespace is deployed, or NULL. */
+const struct lineage *rollout_lineage(const struct rollout *rollout);
+bool rollout_is_internal(const struct rollout *rollout);
 void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
 /* The same for a note that the rollout continues without a machine. */
 void rollout_note_absent(struct rollout *rollout, const char *machine, const char *format, ...)

@@ -65,6 +65,7 @@ static void ask(struct rollout *r, struct run *run)
 		.digest = c->digest,
 		.new_paths = c->slot->new_paths,
 		.filled = filled,
+		.internal = rollout_is_internal(r),
 	};
 
 	rollout_command(r, &request.command);
@@ -135,6 +136,8 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	const char *service = run->where->service->name;
 
 	run->exited = ran->state == RAN_DONE || ran->exit_code >= 0;
+	if (run->exited && !run->ended_usec)
+		run->ended_usec = r->now_usec;
 	/* A failure without an exit code does not show whether the command was started. */
 	if (ran->state == RAN_FAILED)
 		run->result = run->exited ? EFFECT_FAILED : EFFECT_POSSIBLE;
@@ -192,6 +195,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 		rollout_note(r, "running pre_deploy of service %s on machine %s", c->service->name,
 			     c->slot->machine);
 		run->state = RUN_STARTED;
+		run->began_usec = r->now_usec;
 		ask(r, run);
 		return PHASE_WAIT;
 	}

@@ -8,6 +8,17 @@ static int64_t elapsed_ms(const struct rollout *r, uint64_t usec)
 	return usec ? (int64_t)((usec - r->began_usec) / 1000) : -1;
 }
 
+static int64_t pre_deploy_ms(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; i < r->n_runs; i++) {
+		const struct run *run = r->runs[i];
+
+		if (run->where == c && run->ended_usec)
+			return (int64_t)((run->ended_usec - run->began_usec) / 1000);
+	}
+	return -1;
+}
+
 void starts_update(struct rollout *r)
 {
 	struct deploy *record = r->record;
@@ -31,6 +42,7 @@ void starts_update(struct rollout *r)
 			.why = slot->why ? str_cut(slot->why, WHY_MAX_BYTES) : NULL,
 			.started_ms = elapsed_ms(r, c->start_usec),
 			.ready_ms = elapsed_ms(r, c->ready_usec),
+			.pre_deploy_ms = pre_deploy_ms(r, c),
 		};
 	}
 }

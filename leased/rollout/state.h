@@ -269,8 +269,9 @@ enum run_state { RUN_WAITING, RUN_STARTED, RUN_DONE };
 struct run {
 	const struct candidate *where;
 	enum run_state state;
-	bool sent;   /* a request was sent, so the command may have run */
-	bool exited; /* agentd has reported the command's exit */
+	bool sent;			 /* a request was sent, so the command may have run */
+	bool exited;			 /* agentd has reported the command's exit */
+	uint64_t began_usec, ended_usec; /* 0: not yet */
 	enum effect_result result;
 	struct rpc rpc;
 	struct map waiters; /* set of the names of the services that start after the command */

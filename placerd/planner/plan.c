@@ -7,6 +7,8 @@
 #include "placerd/planner/stuck.h"
 
 #include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/operations.h"
+#include "lib/model/rules/safeguards.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {
@@ -435,6 +437,8 @@ struct plan *plan_make(const struct plan_input *input)
 {
 	_cleanup_json_ json_t *derived = NULL;
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
+	const struct lineage *lineage = safeguards_lineage(input->head, VERB_DEPLOY);
+	const bool protects = lineage && (lineage->auth || lineage->tls);
 	struct plan_input completed = *input;
 	struct plan *plan = NULL;
 
@@ -443,10 +447,13 @@ struct plan *plan_make(const struct plan_input *input)
 		return make(input);
 	if (features_none_lacks(input, FEATURE_DERIVED))
 		derived = derived_choose(input->manifest, input->before);
-	if (derived || strv_count(input->manifest->derived)) {
+	if (derived || strv_count(input->manifest->derived) || protects) {
 		completed.manifest = manifest = codec_copy(&manifest_schema, input->manifest);
 		derived_apply(manifest, derived);
 	}
+	/* leased does the same to the manifest of a released ployzctl. */
+	if (protects)
+		safeguards_apply(lineage, input->head, manifest);
 	plan = make(&completed);
 	branch_values_check_secrets(plan, input);
 	if (derived && !input->manifest->derived)

@@ -188,3 +188,17 @@ traffic_end() {
 			wrong "gateway of $member: $(cat "$work/load-$member" "$work/load-$member.err")"
 	done
 }
+
+# outside_add ADDRESS: gives this test's network an address that the containers of all machines reach like the internet.
+outside_add() {
+	ip address add "$1/32" dev lo || return
+	for member in $members; do
+		outside_route "$member" "$1" || return
+	done
+}
+outside_route() { # outside_route MACHINE ADDRESS: a machine that has restarted needs it again.
+	outside_link=$(inside "$1" ip -o address show to "$(address "$1")" | cut -d ' ' -f 2)
+	inside "$1" ip route replace "$2" dev "$outside_link" &&
+		inside "$1" sysctl -qw "net.ipv4.conf.$outside_link.forwarding=1" &&
+		inside "$1" nft "table ip outside { chain out { type nat hook postrouting priority 99; oifname $outside_link masquerade; }; }"
+}

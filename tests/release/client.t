@@ -104,4 +104,14 @@ echo 'networks: {default: {name: inner}}' >>"$work/shop/compose.yaml"
 ok 'this tree deploys a network with its own name' new deploy
 ok "the release's client scales the project" old scale shop/web=2
 like "$(derived_keys new)" compose_networks '  and the name stays'
+
+echo ann:sesame >"$work/passwords"
+safeguards() {
+	new --json ns show pr | jq -c '[.lineage.internal, .routes[0].auth.secret, .lineage.expires > $date]' --arg date "$1"
+}
+ok 'this tree makes a preview' new branch shop pr --host shop.test=pr.test --internal --auth "$work/passwords" --expire 1d --yes
+date=$(new --json ns show pr | jq -r .lineage.expires)
+sed -i 's/stop_grace_period: 1s$/stop_grace_period: 2s/' "$work/shop/compose.yaml"
+ok "the release's client deploys to it" old deploy --namespace pr
+is "$(safeguards "$date")" '[true,"branch-auth",true]' '  which keeps its isolation and its password, and moves its date'
 done_testing

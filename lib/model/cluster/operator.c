@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/crypto/signature.h"
 #include "lib/model/manifest/privileges.h"
+#include "lib/model/rules/rehearsal-name.h"
 
 /* --- names and patterns */
 
@@ -26,13 +27,17 @@ static bool pattern_valid(const char *word)
 
 bool operator_list_matches(char *const *list, const char *ns)
 {
-	if (streq(ns, SYSTEM_NAMESPACE))
-		return strv_contains(list, ns);
+	_cleanup_free_ char *owner = rehearsal_owner(ns);
+
+	if (strv_contains(list, ns) && name_valid(ns))
+		return true;
+	if (streq(owner, SYSTEM_NAMESPACE))
+		return strv_contains(list, owner);
 	/* Other special characters would let a text match more than the pattern that it matches. */
 	if (strpbrk(ns, "?[\\"))
 		return false;
 	for (; list && *list; list++)
-		if (fnmatch(*list, ns, 0) == 0)
+		if (fnmatch(*list, owner, 0) == 0)
 			return true;
 	return false;
 }

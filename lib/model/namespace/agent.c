@@ -163,6 +163,8 @@ static const struct codec_field agent_start_fields[] = {
 	      .note = "image id; absent: the image is selected by name"),
 	FIELD(struct agent_start, unmounted, CODEC_STRV,
 	      .note = "VOLUMEs of the image that the service does not mount"),
+	FIELD(struct agent_start, internal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the container reaches only those of its namespace"),
 	FIELD(struct agent_start, report_listening, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the answers get `listens`"),
 	FIELD(struct agent_start, filled, CODEC_STRV,
@@ -247,6 +249,8 @@ static const struct codec_field agent_run_fields[] = {
 	FIELD(struct agent_run, digest, CODEC_STRING),
 	FIELD(struct agent_run, filled, CODEC_STRV,
 	      .note = "new volumes that must not get the image's files again"),
+	FIELD(struct agent_run, internal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the container reaches only those of its namespace"),
 	FIELD(struct agent_run, create_only, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the container only fills its new volumes, and is not started"),
 	FIELD(struct agent_run, new_paths, CODEC_STRV,
@@ -404,6 +408,9 @@ const struct codec_schema agent_logs_schema = SCHEMA(agent_logs);
 
 int64_t agent_logs_removal(const struct head *head)
 {
+	/* The output of a failed rehearsal is read after its removal. */
+	if (head_is_rehearsal(head))
+		return 0;
 	if (!head->n_services)
 		return head->revision;
 	return head->first_revision ? head->first_revision - 1 : 0;

@@ -153,6 +153,7 @@ struct agent_start {
 	bool finished;		      /* as in struct plan_slot */
 	char **filled;	       /* those of `new_volumes` that have got the files of the images */
 	bool report_listening; /* the answers get `listens` */
+	bool internal;	       /* as in struct lineage */
 };
 /* The end of a container's output. It is never stored. */
 struct excerpt {
@@ -201,6 +202,7 @@ struct agent_run {
 	char **new_paths;
 	char **filled;	  /* as in struct agent_start */
 	bool create_only; /* the container only fills its new volumes, and is not started */
+	bool internal;	  /* as in struct lineage */
 };
 enum ran_state { RAN_RUNNING, RAN_DONE, RAN_FAILED };
 extern const char *const ran_state_names[];

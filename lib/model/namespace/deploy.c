@@ -115,6 +115,7 @@ static const struct codec_field slot_start_fields[] = {
 	FIELD(struct slot_start, why, CODEC_STRING, .note = "the reason in the plan"),
 	ELAPSED(started_ms, "since the deploy began; absent: not started"),
 	ELAPSED(ready_ms, "since the deploy began; absent: not ready"),
+	ELAPSED(pre_deploy_ms, "duration of the command; absent: it has not ended here"),
 	FIELD_END,
 };
 const struct codec_schema slot_start_schema = SCHEMA(slot_start);

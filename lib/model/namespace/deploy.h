@@ -82,6 +82,7 @@ struct slot_start {
 	bool placed; /* the deploy has chosen the machine, so `why` is also the reason for that */
 	char *why;
 	int64_t started_ms, ready_ms;
+	int64_t pre_deploy_ms; /* how long that command has run on its machine; -1: it has not */
 };
 DEFINE_MODEL(slot_start);
 #define DEPLOY_STARTS_MAX 200 /* a record has only the first ones */

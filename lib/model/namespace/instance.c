@@ -113,6 +113,8 @@ static const struct codec_field instance_fields[] = {
 	      .note = "what its process listens for; not stored"),
 	FIELD(struct instance, hostname, CODEC_STRING,
 	      .note = "host name that its deploy has chosen"),
+	FIELD(struct instance, internal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it reaches only the containers of its namespace"),
 	FIELD(struct instance, retiring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it is replaced, and agentd removes it when its process has ended"),
 	FIELD_END,

@@ -85,6 +85,7 @@ struct instance {
 	char *since;	/* when the state last changed; RFC 3339 */
 	char *hostname; /* the name that its deploy has chosen, or NULL; see hostname.h */
 	bool retiring;	/* it is replaced, and agentd removes it when its process has ended */
+	bool internal;	/* it belongs to an internal branch */
 	/* Only in agentd's answers, and never stored: the volumes that it can write to. */
 	char **writes;
 	/* The same for the unmounted VOLUMEs of its image that have data: path → name as a volume.

@@ -39,6 +39,17 @@ static const struct codec_field lineage_fields[] = {
 	FIELD(struct lineage, deploy, CODEC_STRING),
 	FIELD_KEY(struct lineage, operator_, "operator", CODEC_STRING),
 	FIELD(struct lineage, at, CODEC_STRING, .note = "when the data was copied"),
+	FIELD(struct lineage, internal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its containers reach only each other"),
+	FIELD(struct lineage, auth, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its routes ask for the passwords in the secret " SECRET_BRANCH_AUTH),
+	FIELD(struct lineage, tls, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its routes have `tls: auto`"),
+	FIELD(struct lineage, rehearsal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it exists only to rehearse a release of its source"),
+	FIELD(struct lineage, expire, CODEC_DURATION, .flags = CODEC_OMIT, .max = EXPIRE_MAX_USEC,
+	      .note = "its lifetime after each deploy or rollback"),
+	FIELD(struct lineage, expires, CODEC_STRING, .note = "when it is removed with its volumes"),
 	FIELD_END,
 };
 const struct codec_schema lineage_schema = SCHEMA(lineage);
@@ -132,6 +143,35 @@ static bool is_sole_writer(const struct manifest *manifest, const struct service
 	return false;
 }
 
+static void protect_route(const struct lineage *lineage, struct route_options *options,
+			  int64_t version)
+{
+	if (lineage->tls && (options->tls.mode == TLS_OFF || options->tls.mode == TLS_LOCAL))
+		options->tls.mode = TLS_AUTO;
+	if (!lineage->auth || (options->auth && streq(options->auth->secret, SECRET_BRANCH_AUTH)))
+		return;
+	codec_destroy(&env_value_schema, options->auth);
+	options->auth = codec_new(&env_value_schema);
+	options->auth->secret = xstrdup(SECRET_BRANCH_AUTH);
+	options->auth->version = version;
+}
+
+void lineage_protect(const struct lineage *lineage, struct manifest *manifest, int64_t version)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_routes; j++) {
+			struct http_route *http = manifest->services[i].routes[j].http;
+
+			if (http)
+				protect_route(lineage, &http->options, version);
+		}
+}
+
+bool lineage_needs_previews(const struct lineage *lineage)
+{
+	return lineage->internal || lineage->auth || lineage->tls || lineage->expire;
+}
+
 char **lineage_apply(const struct lineage *lineage, const char *ns, struct manifest *manifest)
 {
 	char **omitted = NULL;
@@ -155,5 +195,6 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 		codec_init(&placement_schema, &service->placement);
 		strv_push(&service->placement.machines, xstrdup(lineage->machine));
 	}
+	lineage_protect(lineage, manifest, 0);
 	return omitted;
 }

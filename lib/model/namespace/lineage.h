@@ -20,6 +20,9 @@ struct fill {
 };
 DEFINE_MODEL(fill);
 
+#define SECRET_BRANCH_AUTH "branch-auth"
+#define EXPIRE_MAX_USEC (3650LL * 24 * 3600 * 1000000)
+
 /* The origin of a branch, and how its manifest differs from that of its source. */
 struct lineage {
 	char *source;
@@ -33,13 +36,24 @@ struct lineage {
 	size_t n_volumes;
 	char *deploy;
 	char *operator_;
-	char *at; /* RFC 3339 */
+	char *at;	 /* RFC 3339 */
+	bool internal;	 /* its containers reach only each other */
+	bool auth;	 /* its routes ask for the passwords in SECRET_BRANCH_AUTH */
+	bool tls;	 /* its routes have `tls: auto` */
+	bool rehearsal;	 /* see lib/model/rules/rehearsal-name.h */
+	uint64_t expire; /* µs after the last deploy or rollback at which it is removed; 0: never */
+	char *expires;	 /* that date; RFC 3339 */
 };
 DEFINE_MODEL(lineage);
 
 /* Turns a manifest into that of the branch `ns`. Returns one line for each route or port that is
  * left out; the caller owns the list. */
 char **lineage_apply(const struct lineage *lineage, const char *ns, struct manifest *manifest);
+/* Gives the routes the passwords and the certificates of the branch. A route that gets the secret
+ * refers to `version`, which may be 0. */
+void lineage_protect(const struct lineage *lineage, struct manifest *manifest, int64_t version);
+/* Whether the lineage has a setting that needs FEATURE_PREVIEWS. */
+bool lineage_needs_previews(const struct lineage *lineage);
 /* Returns the source and the ancestors; the caller owns the list. */
 char **lineage_sources(const struct lineage *lineage);
 /* Whether a route of the manifest has this host. */

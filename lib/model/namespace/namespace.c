@@ -167,6 +167,8 @@ static const struct codec_field open_deploy_fields[] = {
 	FIELD(struct open_deploy, since, CODEC_STRING),
 	FIELD(struct open_deploy, sources, CODEC_STRV,
 	      .note = "for a branch: its source and ancestors"),
+	FIELD(struct open_deploy, internal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it creates a branch whose containers reach only each other"),
 	FIELD(struct open_deploy, yields, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it ends when another change needs the namespace"),
 	FIELD(struct open_deploy, failover, CODEC_STRV,
@@ -330,6 +332,11 @@ char **head_sources(const struct head *head)
 	if (head->open && head->open->sources)
 		return strv_copy(head->open->sources);
 	return head->lineage ? lineage_sources(head->lineage) : NULL;
+}
+
+bool head_is_rehearsal(const struct head *head)
+{
+	return head->lineage && head->lineage->rehearsal;
 }
 
 bool head_is_empty(const struct head *head)

@@ -110,6 +110,7 @@ struct open_deploy {
 	char **sources;	 /* for a branch: as from lineage_sources() */
 	char **failover; /* the volumes on whose recorded copies nothing may start */
 	bool yields;	 /* as in struct capture_request */
+	bool internal;	 /* it creates an internal branch */
 	/* For the candidates' resolvers, if the manifest has `aliases` or `replace_with`: the name
 	 * and aliases of each service, and the kept slots of those that a `replace_with` names. */
 	struct head_service *services;
@@ -202,6 +203,7 @@ uint64_t head_committed(const struct head *head, uint64_t sequence);
 char **head_sources(const struct head *head);
 /* Whether the namespace has neither services nor volumes, so that its name is free. */
 bool head_is_empty(const struct head *head);
+bool head_is_rehearsal(const struct head *head);
 /* Identifies the branch whose credentials the revision has (borrowed), or returns NULL. */
 const char *head_branch(const struct head *head);
 /* Returns the head's own revision, which borrows its strings. */

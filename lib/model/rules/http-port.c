@@ -3,6 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/gateway/route.h"
+#include "lib/model/namespace/agent.h"
 
 /* Another protocol could take a request for data, so only the usual ports of web servers get one.
  */
@@ -107,4 +108,17 @@ int64_t service_page_port(const struct service *service)
 			number = port->port;
 	}
 	return number;
+}
+
+/* A port that only seems to speak HTTP may have another protocol, so it need not answer. */
+char *port_page_fault(const struct service *service, int64_t port, int64_t status)
+{
+	if (port_check_has_page(&(struct port_check){ .status = status }))
+		return NULL;
+	if (status)
+		return xasprintf("it answers GET / on port %lld with status %lld", (long long)port,
+				 (long long)status);
+	if (port_speaks_http(service, port, HTTP_DECLARED))
+		return xasprintf("it does not answer GET / on port %lld", (long long)port);
+	return NULL;
 }

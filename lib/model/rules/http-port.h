@@ -21,5 +21,8 @@ const char *port_page_host(const struct service *service, int64_t number);
 /* Returns the first port with a page that a route or `publish` offers to clients, or 0. A port with
  * an HTTP route comes before a guess. */
 int64_t service_page_port(const struct service *service);
+/* Returns why this answer to `GET /` shows that the site does not work, or NULL. A `status` of 0
+ * means no answer. The caller owns the result. */
+char *port_page_fault(const struct service *service, int64_t port, int64_t status);
 
 #endif

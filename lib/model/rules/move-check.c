@@ -79,7 +79,7 @@ enum move_method move_method(const struct move_survey *survey)
 		return here ? METHOD_SNAPSHOT : METHOD_STREAM;
 	if (here && copy->reflink && copy->driver != VOLUME_BTRFS &&
 	    survey->driver != VOLUME_BTRFS &&
-	    (copy->files <= REFLINK_FILES_MAX || survey->role == ROLE_RESTORE))
+	    (copy->files <= REFLINK_FILES_MAX || move_reads_snapshot(survey)))
 		return METHOD_REFLINK;
 	return METHOD_RSYNC;
 }
@@ -201,10 +201,17 @@ static bool reads_old_copy(const struct move_survey *survey)
 	       !survey->fill->temporary;
 }
 
+bool move_reads_snapshot(const struct move_survey *survey)
+{
+	return survey->role == ROLE_RESTORE ||
+	       (survey->role == ROLE_BRANCH && survey->fill && survey->fill->snapshot);
+}
+
 bool move_captures(const struct move_survey *survey)
 {
-	return survey->role == ROLE_BRANCH || survey->role == ROLE_SNAPSHOT ||
-	       (reads_old_copy(survey) && !survey->fill->snapshot);
+	if (survey->role == ROLE_BRANCH)
+		return !move_reads_snapshot(survey);
+	return survey->role == ROLE_SNAPSHOT || (reads_old_copy(survey) && !survey->fill->snapshot);
 }
 
 bool move_freezes(const struct move_survey *surveys, size_t count)
@@ -285,7 +292,7 @@ static const char *unusable(const struct move_survey *survey, const struct volum
 	/* The deploy that promotes it has not committed. */
 	if (copy->state == COPY_CONFIRMED && move_may_promote(survey))
 		return NULL;
-	if ((copy->state == COPY_KEPT) != (survey->role == ROLE_RESTORE))
+	if ((copy->state == COPY_KEPT) != move_reads_snapshot(survey))
 		return copy->state == COPY_KEPT ? "it is a snapshot" : "it is not a snapshot";
 	return NULL;
 }

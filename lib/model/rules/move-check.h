@@ -95,6 +95,8 @@ char **move_notes(const struct move_survey *survey);
 enum move_method move_method(const struct move_survey *survey);
 /* Whether the source stays in use, so that the copy captures one instant of it. */
 bool move_captures(const struct move_survey *survey);
+/* Whether it is a restore, or a branch that copies a standby. */
+bool move_reads_snapshot(const struct move_survey *survey);
 /* Whether the writers must be frozen for the captures. A single btrfs snapshot is atomic. */
 bool move_freezes(const struct move_survey *surveys, size_t count);
 /* Whether the copy will be proved to have the bytes of its source. */

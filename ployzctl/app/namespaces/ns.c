@@ -2,6 +2,7 @@
 #include "ployzctl/app/namespaces/namespaces.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/core/older.h"
+#include "lib/model/rules/expiry.h"
 
 /* Consumes the reference to the array `heads`. */
 static int print_json(struct ployzctl *ctl, json_t *heads, bool mirror)
@@ -34,13 +35,30 @@ static bool has_branch(const struct snapshot *snapshot)
 	return false;
 }
 
+static bool has_expiry(const struct snapshot *snapshot)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (expiry_usec(snapshot->heads[i].head))
+			return true;
+	return false;
+}
+
+/* Returns the date and the minute, or NULL. The caller owns the result. */
+static char *expiry_text(const struct head *head)
+{
+	if (!expiry_usec(head))
+		return NULL;
+	return xasprintf("%.*sZ", (int)strlen("2000-01-01T00:00"), head->lineage->expires);
+}
+
 static void print_list(const struct ns_view *view)
 {
 	const struct snapshot *snapshot = view->snapshot;
 	const char *source = has_branch(snapshot) ? "SOURCE" : NULL;
+	const char *expires = has_expiry(snapshot) ? "EXPIRES" : NULL;
 	const char *const heading[] = { "NAMESPACE", "REVISION", "SERVICES", "SLOTS",
 					"READY",     "WHO",	 "AGE",	     "OPEN-DEPLOY",
-					"WHY",	     source,	 NULL };
+					"WHY",	     source,	 expires,    NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
@@ -53,12 +71,13 @@ static void print_list(const struct ns_view *view)
 				    *age = age_of(head->at, time_now_usec());
 		const struct tally tally = readiness_namespace(&view->workload, head, NULL);
 		_cleanup_free_ char *ready = xasprintf("%zu/%zu", tally.ready, tally.wanted);
+		_cleanup_free_ char *date = expiry_text(head);
 
 		if (ns_view_has(view, head))
 			table_row(&table, head->ns, revision, services, slots, ready,
 				  head->operator_, age, head->open ? head->open->deploy : NULL,
 				  terminal_literal(head->why),
-				  head->lineage ? head->lineage->source : NULL);
+				  head->lineage ? head->lineage->source : NULL, date);
 	}
 	table_print(&table);
 	workload_report(&view->workload);
@@ -127,6 +146,13 @@ static void show_lineage(const struct lineage *lineage)
 	for (size_t i = 0; i < lineage->hosts.count; i++)
 		terminal_line(stdout, "host       %s in place of %s", lineage->hosts.items[i].value,
 			      lineage->hosts.items[i].key);
+	if (lineage->internal)
+		terminal_line(stdout, "internal   its containers reach only each other");
+	if (lineage->auth)
+		terminal_line(stdout, "password   from secret " SECRET_BRANCH_AUTH);
+	if (lineage->expires)
+		terminal_line(stdout, "expires    at %s, unless it is deployed again",
+			      lineage->expires);
 }
 
 static void show_ports(const struct workload *workload, const char *ns)

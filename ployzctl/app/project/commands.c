@@ -12,7 +12,7 @@ struct project_options {
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
 	bool accept_variables, accept_neighbours;
 	char *watch;
-	bool rollback;
+	bool rollback, rehearse;
 };
 
 #define OPTION(key, type, member, argument, help) \
@@ -46,8 +46,17 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 		       "take a project over although its containers have other variables"), \
 		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
 		       "take a project over although other containers use its networks")
-static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, KEEP_OPTION,
-					       TAKE_OVER_OPTIONS, CONFIG_END };
+static const struct config_row plan_rows[] = {
+	FILE_OPTIONS,
+	NO_BUILD_OPTION,
+	KEEP_OPTION,
+	TAKE_OVER_OPTIONS,
+	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
+	       "also build the release, and try it on an isolated copy of the data"),
+	OPTION_MAX_PAUSE,
+	OPTION_WAIT,
+	CONFIG_END,
+};
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
 	FILE_OPTIONS,
@@ -67,12 +76,15 @@ static const struct config_row deploy_rows[] = {
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
 	  -1, INT64_MAX },
+	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
+	       "first try the release on an isolated copy of the data"),
 	OPTION("watch", CONFIG_STRING, watch, "DURATION",
 	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
 	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
 	       "with --watch, roll such a revision back, without its data"),
 	OPTION_DRY_RUN("show the plan, and build and change nothing"),
 	OPTION_DEPLOY_WHY,
+	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
@@ -221,12 +233,24 @@ static void print_plan(const struct project *project, const struct plan *plan)
 	print_digest(project, plan);
 }
 
-int verb_plan(struct ployzctl *ctl, const struct command *command)
+/* Returns 0, or the exit code of a rehearsal that has not passed. */
+static int rehearse_plan(struct project *project, rehearse_fn rehearse)
 {
+	int64_t sequence = 0;
+
+	fflush(stdout);
+	return features_require(project->ctl, FEATURE_PREVIEWS, "plan --rehearse")
+		       ?: builds_run(project, false)
+		       ?: rehearsing_run(project, rehearse, &project->rehearsal, &sequence);
+}
+
+int verb_plan(struct ployzctl *ctl, const struct command *command, rehearse_fn rehearse)
+{
+	const struct project_options *options = command->options;
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	_cleanup_(moves_freep) struct moves *moves = NULL;
-	int code = read_project(&project, command->options) ?: plan_project(&project, true, &plan);
+	int code = read_project(&project, options) ?: plan_project(&project, true, &plan);
 
 	if (!code && plan)
 		code = measure_takeover(&project, plan, &moves);
@@ -245,9 +269,13 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 	else if (ctl->options.json)
 		session_json(&plan_schema, plan);
 	print_shared_paths(&project, ctl->options.json ? stderr : stdout);
-	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
-	       : plan->changes	? EXIT_NO
-				: EXIT_DONE;
+	if (plan->n_refusals)
+		return failure_exit(plan_failure_code(plan));
+	if (options->rehearse)
+		code = rehearse_plan(&project, rehearse);
+	if (code)
+		return code;
+	return plan->changes ? EXIT_NO : EXIT_DONE;
 }
 
 /* --- deploy */
@@ -307,7 +335,7 @@ static int supply(struct project *project, struct deploy_task *task,
 		code = takeover_confirm(project);
 	if (code)
 		return code;
-	return builds_run(project, options->build) ?: versions_store(&project->values);
+	return builds_run(project, options->build);
 }
 
 /* Returns the versions of secrets that the file leaves open. The caller frees the array. */
@@ -325,6 +353,25 @@ static int64_t **open_versions(const struct manifest *manifest, size_t *ret_coun
 	return versions;
 }
 
+/* Binds the deploy to the images that have passed, and to the revision that they have replaced. */
+static int rehearse_deploy(struct project *project, rehearse_fn rehearse, struct deploy_task *task)
+{
+	struct rehearsal_order *order = &project->rehearsal;
+	int64_t sequence = -1;
+	const int code = rehearsing_run(project, rehearse, order, &sequence);
+
+	if (code || sequence < 0)
+		return code;
+	task->pull = NULL;
+	task->digests = &order->digests;
+	task->references = &order->references;
+	if (!task->approved)
+		task->plan_seq = sequence;
+	task->approved = true;
+	task->replan = NULL;
+	return 0;
+}
+
 static int attempt(struct deploy_task *task, struct watch *watch)
 {
 	const int code = watch_prepare(watch, task);
@@ -335,7 +382,7 @@ static int attempt(struct deploy_task *task, struct watch *watch)
 /* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
  * ones. */
 static int attempt_all(struct project *project, struct deploy_task *task, struct watch *watch,
-		       const struct project_options *options)
+		       const struct project_options *options, rehearse_fn rehearse)
 {
 	size_t count;
 	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);
@@ -343,7 +390,15 @@ static int attempt_all(struct project *project, struct deploy_task *task, struct
 
 	if (code)
 		return code;
-	task->pull = builds_pulled(project);
+	task->pull = project->rehearsal.pull = builds_pulled(project);
+	project->rehearsal.no_port_check = options->no_port_check;
+	project->rehearsal.deploys = true;
+	if (options->rehearse)
+		code = rehearse_deploy(project, rehearse, task);
+	if (!code && !task->ctl->options.dry_run)
+		code = versions_store(&project->values);
+	if (code)
+		return code;
 	code = project_check_kept(project) ?: attempt(task, watch);
 	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
 		for (size_t i = 0; i < count; i++)
@@ -353,7 +408,7 @@ static int attempt_all(struct project *project, struct deploy_task *task, struct
 	return code;
 }
 
-static int check_options(const struct project_options *options)
+static int check_options(const struct ployzctl *ctl, const struct project_options *options)
 {
 	const char *digest = options->approved;
 
@@ -370,6 +425,10 @@ static int check_options(const struct project_options *options)
 		return session_refuse(
 			FAILURE_INVALID, "leave out --pull",
 			"cannot use --pull: with --approved, the images are those of the plan");
+	if (options->rehearse && (digest || ctl->options.dry_run))
+		return session_refuse(FAILURE_INVALID, "run `ployzctl plan --rehearse` instead",
+				      "cannot use --rehearse: the command also has %s",
+				      digest ? "--approved" : "--dry-run");
 	if (options->build && build_obstacle(options))
 		return session_refuse(FAILURE_INVALID, "leave out --build",
 				      "cannot use --build: with %s, nothing is built",
@@ -385,7 +444,7 @@ static const char *image_option(const struct project_options *options)
 	return options->build ? "--build" : NULL;
 }
 
-int verb_deploy(struct ployzctl *ctl, const struct command *command)
+int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn rehearse)
 {
 	const struct project_options *options = command->options;
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "deploy" };
@@ -401,7 +460,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	};
 	_cleanup_(watch_clear) struct watch watch = { 0 };
 	_cleanup_free_ char *note_hashes = NULL;
-	int code = check_options(options);
+	int code = check_options(ctl, options);
 
 	if (!code)
 		code = watch_init(&watch, options->watch, options->rollback);
@@ -411,6 +470,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		code = takeover_add(&project, image_option(options), &task);
 	if (!code && options->watch)
 		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
+	if (!code && options->rehearse)
+		code = features_require(ctl, FEATURE_PREVIEWS, "deploy --rehearse");
 	if (!code && options->approved)
 		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
 	if (!code && options->pull)
@@ -427,7 +488,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.values = &project.values;
 	task.unnamed = is_unnamed(&project.compose);
 	task.note_hashes = note_hashes = notes_hash(&project);
-	code = attempt_all(&project, &task, &watch, options);
+	code = attempt_all(&project, &task, &watch, options, rehearse);
 	if (!code && ctl->options.dry_run)
 		code = check_images(ctl, task.plan);
 	if (task.committed)

@@ -9,6 +9,7 @@
 void project_clear(struct project *project)
 {
 	free(project->digest);
+	rehearsing_clear(&project->rehearsal);
 	takeover_clear(&project->takeover);
 	own_clear(&project->own);
 	values_clear(&project->values);

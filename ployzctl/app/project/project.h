@@ -8,6 +8,7 @@
 
 #include "ployzctl/app/containers/containers.h"
 #include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/deploy/rehearse.h"
 #include "ployzctl/client/values/values.h"
 
 /* What a first deploy knows of the Compose project that a machine runs under its name. */
@@ -42,6 +43,7 @@ struct project {
 	struct own_values own;	 /* its reader is NULL until they are read */
 	char *digest;		 /* of the approved plan, without the new values */
 	char **pull;		 /* the services that --pull selects */
+	struct rehearsal_order rehearsal;
 };
 
 /* --- project.c */
@@ -101,8 +103,6 @@ char **neighbours_judge(const struct project *project, const struct takeover_fin
 			const json_t *fallback, struct plan *plan);
 
 /* --- takeover.c: carries those decisions out, and prints their results */
-
-struct deploy_task;
 
 /* Asks the machines for the project, at most once. The head has been read. */
 int takeover_search(struct project *project);
@@ -203,12 +203,20 @@ int builds_choose_pulls(struct project *project, char *const *names);
 /* Returns those of them (borrowed) that do not run an image which a deploy has built, or NULL. */
 char **builds_pulled(struct project *project);
 
+/* --- rehearsing.c */
+
+/* Rehearses a project whose images are built, unless there is nothing to rehearse. The caller sets
+ * the options in `order`. *ret_sequence is that of the rehearsed revision, or -1 without one. */
+int rehearsing_run(const struct project *project, rehearse_fn rehearse,
+		   struct rehearsal_order *order, int64_t *ret_sequence);
+void rehearsing_clear(struct rehearsal_order *order);
+
 /* --- commands.c */
 
 extern const struct verb_options options_file, options_plan;
-int verb_plan(struct ployzctl *ctl, const struct command *command);
+int verb_plan(struct ployzctl *ctl, const struct command *command, rehearse_fn rehearse);
 extern const struct verb_options options_deploy;
-int verb_deploy(struct ployzctl *ctl, const struct command *command);
+int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn rehearse);
 int verb_convert(struct ployzctl *ctl, const struct command *command);
 
 #endif

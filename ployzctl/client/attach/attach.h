@@ -71,4 +71,18 @@ void channel_measure(struct attach_command *command);
  * too. */
 int channel_run(int socket, const struct channel_options *options, struct failure *failure);
 
+/* --- page.c */
+
+/* How long a page may fail, while its service connects to the new instance of its database. */
+#define PAGES_USEC (30 * 1000000ULL)
+struct page_test {
+	const char *ns;
+	const struct service *service; /* it has a service_page_port() */
+	const struct slot *slot;
+	uint64_t until_usec; /* a page that fails is requested again until then; boot-time clock */
+};
+/* Returns why the page fails, or NULL. The caller owns the result. *ret_status is 0 without an
+ * answer. */
+char *page_test(struct ployzctl *ctl, const struct page_test *test, int64_t *ret_status);
+
 #endif

@@ -13,7 +13,7 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
 	struct plan shown = *plan;
 
-	if (task->ctl->options.json)
+	if (task->ctl->options.json || task->is_step)
 		return;
 	if (brief_is_for_people(task->ctl) && (task->written || !task->source))
 		shown = plan_as_written(plan, task->written, &written);
@@ -248,22 +248,22 @@ int deploy_task_submit(struct deploy_task *task)
 {
 	struct ployzctl *ctl = task->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(deploy_freep) struct deploy *record = NULL;
+	const struct deploy *record = NULL;
 	int code;
 
 	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
-	code = keep_secrets(task) ?: execute(task, &record);
+	deploy_free(steal(task->record));
+	code = keep_secrets(task) ?: execute(task, &task->record);
+	record = task->record;
 	/* A deploy that has waited for the lease has a new id. */
 	if (record)
 		snprintf(task->deploy, sizeof(task->deploy), "%s", record->deploy);
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
 	task->revision = task->committed && record->changed ? record->revision : 0;
-	if (!task->committed) {
-		task->failed_service = record ? steal(record->failed_service) : NULL;
+	if (!task->committed || task->is_step)
 		return code;
-	}
 	code = add_certificates(task, code);
 	ending_print(task, record, absent_machines(task));
 	return code;
@@ -317,6 +317,6 @@ void deploy_task_clear(struct deploy_task *task)
 		codec_clear(&fill_schema, &task->fills[i]);
 	free(task->fills);
 	strv_free(task->warned);
-	free(task->failed_service);
+	deploy_free(task->record);
 	plan_free(task->plan);
 }

@@ -335,7 +335,8 @@ struct deploy_task {
 	int64_t plan_seq;
 	char *digest;		/* of the only plan that may be executed; NULL: any */
 	struct waiting *replan; /* see struct follow_options */
-	bool unnamed;		/* the manifest is that of a Compose project without `name` */
+	bool is_step; /* of a rehearsal, which prints neither its plan nor its addresses */
+	bool unnamed; /* the manifest is that of a Compose project without `name` */
 
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
@@ -344,7 +345,7 @@ struct deploy_task {
 	char deploy[16];   /* its id, once it is submitted */
 	bool committed;	   /* from deploy_task_submit(); also if it had nothing to change */
 	int64_t revision;  /* likewise; 0: it has made none */
-	char *failed_service;	   /* likewise: as in struct deploy */
+	struct deploy *record;	   /* likewise; NULL: none has arrived */
 	struct follow_commit last; /* likewise: that revision, or the restart of its followers */
 };
 /* The steps of a deploy, in their order. A verb asks its own questions between them. The first

@@ -1,5 +1,6 @@
 /* Gives a manifest another namespace. */
 #include "lib/model/namespace/branch-env.h"
+#include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/deploy/deploy.h"
 
 /* The firewall refuses such a connection, unless the source admits the branch by name. */
@@ -30,6 +31,30 @@ static void warn_of_unused(const struct manifest *manifest, const char *key, con
 			key, service, manifest->ns, source, manifest->ns, branch_env_name(key));
 }
 
+static void warn_of_visitors(const struct manifest *manifest, const char *source)
+{
+	_cleanup_(strv_freep) char **hosts = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_routes; j++) {
+			const struct http_route *http = manifest->services[i].routes[j].http;
+
+			if (!http || http->options.auth || http->options.allow ||
+			    http->options.redirect)
+				continue;
+			for (char **host = http->hosts; host && *host; host++)
+				strv_push_unique(&hosts, xstrdup(*host));
+		}
+	if (!hosts)
+		return;
+	list = strv_join(hosts, ", ");
+	terminal_line(stderr,
+		      "warning: everyone can reach this copy of %s at %s; for a password, create "
+		      "the branch with --auth FILE",
+		      source, list);
+}
+
 int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct lineage *lineage)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -44,5 +69,10 @@ int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct 
 		warn_of_source(&manifest->services[i], lineage->source);
 	for (size_t i = 0; lineage && i < manifest->branch_env.count; i++)
 		warn_of_unused(manifest, manifest->branch_env.items[i].key, lineage->source);
-	return manifest_recheck(manifest, &failure) < 0 ? session_report(&failure) : 0;
+	if ((lineage && safeguards_check(lineage, manifest, &failure) < 0) ||
+	    manifest_recheck(manifest, &failure) < 0)
+		return session_report(&failure);
+	if (lineage)
+		warn_of_visitors(manifest, lineage->source);
+	return 0;
 }

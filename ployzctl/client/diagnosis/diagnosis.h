@@ -331,4 +331,10 @@ void risk_print_table(const struct risk *risk);
 /* Prints the indented lines that describe one loss. */
 void risk_print_loss(FILE *to, const struct risk_loss *loss);
 
+/* --- branches.c (pure) */
+
+/* Also removes the problems of rehearsals. `snapshot` may be NULL. */
+void branch_problems(const struct snapshot *snapshot, uint64_t now_usec,
+		     struct problem_list *problems);
+
 #endif

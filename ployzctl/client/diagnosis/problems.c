@@ -177,6 +177,7 @@ struct problem_list *status_problems(const struct status *status)
 	protection_problems(status, problems);
 	status_deploy_problems(status, problems);
 	status_site_problems(status, problems);
+	branch_problems(status->snapshot, time_now_usec(), problems);
 	reboot_advise(status, problems);
 	causes_find(status, problems);
 	return problems;

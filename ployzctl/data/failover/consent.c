@@ -122,16 +122,3 @@ bool consent_follows_failover(const struct head *head)
 		verb = head->earlier[i].verb;
 	return operation_has(verb, TRAIT_LEAVES_LOST);
 }
-
-/* A port that only seems to speak HTTP may have another protocol, so it need not answer. */
-char *consent_page_fault(const struct service *service, int64_t port, int64_t status)
-{
-	if (port_check_has_page(&(struct port_check){ .status = status }))
-		return NULL;
-	if (status)
-		return xasprintf("it answers GET / on port %lld with status %lld", (long long)port,
-				 (long long)status);
-	if (port_speaks_http(service, port, HTTP_DECLARED))
-		return xasprintf("it does not answer GET / on port %lld", (long long)port);
-	return NULL;
-}

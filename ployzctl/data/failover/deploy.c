@@ -165,13 +165,13 @@ static int submit(struct attempt *attempt)
 		code = filling_plan(&attempt->filling) ?: deploy_task_submit(task);
 	if (task->committed && restoration->n_volumes)
 		restoration_clean_up(task->ctl, restoration);
-	if (task->failed_service) {
+	if (task->record && task->record->failed_service) {
 		reason = xasprintf(
 			"it did not start; see `ployzctl deploy show %s`; to correct the service "
 			"first, run `ployzctl scale %s/%s=0`, fail over again, and deploy it",
-			task->deploy, restoration->ns, task->failed_service);
+			task->deploy, restoration->ns, task->record->failed_service);
 		retry_skip_service(&attempt->failover->request.skipped, restoration->ns,
-				   task->failed_service, reason);
+				   task->record->failed_service, reason);
 	}
 	return code;
 }

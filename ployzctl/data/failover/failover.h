@@ -27,9 +27,6 @@ bool consent_leaves_out(const struct risk_loss *loss);
 bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines);
 /* Whether the namespace's last revision is a failover, apart from restarts and heals. */
 bool consent_follows_failover(const struct head *head);
-/* Returns why this answer to `GET /` shows that the site is not back, or NULL. A `status` of 0
- * means no answer. The caller owns the result. */
-char *consent_page_fault(const struct service *service, int64_t port, int64_t status);
 
 /* --- retry.c (pure decision); `skipped` is that of struct risk_request */
 

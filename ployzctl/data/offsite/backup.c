@@ -170,7 +170,7 @@ static int save_namespaces(struct run *run, struct failure *failure)
 
 		if ((head_decode_json(list.items[i].subject, list.items[i].value, &head, NULL) <
 			     0 ||
-		     head->n_services || head->n_volumes) &&
+		     ((head->n_services || head->n_volumes) && !head_is_rehearsal(head))) &&
 		    subject_match(SUBJECT_NAMESPACE, list.items[i].subject, &ns, NULL))
 			strv_push(&names, ns);
 	}

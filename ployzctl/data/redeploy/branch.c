@@ -1,5 +1,6 @@
 /* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
 #include "lib/codec/text.h"
+#include "lib/model/gateway/passwords.h"
 #include "lib/model/namespace/branch-env.h"
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/copies/copies.h"
@@ -7,12 +8,15 @@
 #include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 
+#define EXPIRE_MIN_USEC (10 * 1000000ULL)
+
 struct branch_options {
 	char *volumes;
 	char **hosts, **env, **env_files;
 	int64_t replicas;
 	char *to;
-	bool copy_secrets, reset_env;
+	bool copy_secrets, reset_env, internal, tls;
+	char *auth, *expire;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
@@ -20,6 +24,15 @@ static const struct config_row rows[] = {
 	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
 	  "keep the routes of a host (*: the default route) under a new name; may be repeated", 0,
 	  0 },
+	{ "auth", CONFIG_STRING, offsetof(struct branch_options, auth), NULL, "FILE",
+	  "ask visitors for a password of this file (-: standard input), with lines USER:PASSWORD",
+	  0, 0 },
+	{ "tls", CONFIG_BOOL, offsetof(struct branch_options, tls), NULL, NULL,
+	  "get certificates for its hosts", 0, 0 },
+	{ "internal", CONFIG_BOOL, offsetof(struct branch_options, internal), NULL, NULL,
+	  "let its containers connect only to each other", 0, 0 },
+	{ "expire", CONFIG_STRING, offsetof(struct branch_options, expire), NULL, "DURATION",
+	  "remove it with its volumes after this long without a deploy or rollback", 0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
 	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated", 0,
 	  0 },
@@ -47,7 +60,8 @@ struct branch {
 	struct ployzctl *ctl;
 	const struct branch_options *options;
 	const char *source, *ns;
-	char *what; /* completes "cannot" */
+	const char *passwords; /* of --auth, or NULL */
+	char *what;	       /* completes "cannot" */
 	struct inventory inventory;
 	const struct head *head; /* of the source */
 	struct lineage lineage;
@@ -107,6 +121,31 @@ static int take_variable(struct pairs *env, const char *word)
 	return 0;
 }
 
+static int take_expiry(struct lineage *lineage, const char *word)
+{
+	if (duration_parse(word, &lineage->expire) == 0 && lineage->expire >= EXPIRE_MIN_USEC &&
+	    lineage->expire <= EXPIRE_MAX_USEC)
+		return 0;
+	return session_refuse(FAILURE_INVALID, "write a time such as 12h or 7d",
+			      "cannot use --expire '%s': not a time from 10 seconds to 10 years",
+			      word);
+}
+
+static int take_safeguards(struct branch *branch)
+{
+	const struct branch_options *options = branch->options;
+	int code = options->expire ? take_expiry(&branch->lineage, options->expire) : 0;
+
+	branch->lineage.internal = options->internal;
+	branch->lineage.tls = options->tls;
+	branch->lineage.auth = options->auth;
+	if (!code && (options->auth || options->tls) && !options->hosts)
+		code = session_refuse(FAILURE_INVALID, "add --host OLD=NEW",
+				      "cannot use %s: the branch has no host",
+				      options->auth ? "--auth" : "--tls");
+	return code;
+}
+
 static int take_options(struct branch *branch)
 {
 	const struct branch_options *options = branch->options;
@@ -124,7 +163,7 @@ static int take_options(struct branch *branch)
 		code = assignment_arguments(options->env);
 	for (char **path = options->env_files; !code && path && *path; path++)
 		code = branch_values_add_file(&branch->values, *path);
-	return code ? code : branch_take_hosts(options->hosts, &branch->lineage);
+	return code ?: take_safeguards(branch) ?: branch_take_hosts(options->hosts, &branch->lineage);
 }
 
 static int check_namespaces(struct branch *branch)
@@ -200,44 +239,13 @@ static int check_paths(const struct manifest *manifest, const char *what)
 	return 0;
 }
 
-/* The volume of a service with slots is on their machine, even if it was shared before. */
-static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
-					   const char *volume)
-{
-	for (size_t i = 0; i < head->n_services; i++) {
-		const struct head_service *service = &head->services[i];
-		const struct service *spec = manifest_service(manifest, service->name);
-
-		if (spec && service->n_slots && service_mounts(spec, volume))
-			return head_volume(head, volume, service->slots[0].machine);
-	}
-	return head_volume(head, volume, NULL);
-}
-
-static void add_volume(struct branch *branch, const struct manifest *manifest,
-		       const struct volume *volume)
-{
-	const struct head_volume *record = record_of(branch->head, manifest, volume->name);
-	struct lineage *lineage = &branch->lineage;
-
-	if (volume->mode == VOLUME_SHARED)
-		terminal_line(stderr,
-			      "volume %s starts empty: it is shared, so each machine has its "
-			      "own",
-			      volume->name);
-	else if (record && !record->uncommitted)
-		*array_add(lineage->volumes, lineage->n_volumes) = (struct fill){
-			.volume = xstrdup(volume->name),
-			.machine = xstrdup(lineage->machine ? lineage->machine : record->machine),
-			.from = xstrdup(record->machine),
-			.generation = record->generation,
-			.driver = record->driver,
-		};
-}
-
-/* A later deploy of the manifest file names the hosts of the first source. */
+/* A later deploy of the manifest file names the hosts of the first source. A copy of an internal
+ * branch has the same keys, so it is internal too. */
 static void inherit(struct lineage *lineage, const struct lineage *parent)
 {
+	lineage->internal |= parent->internal;
+	lineage->auth |= parent->auth;
+	lineage->tls |= parent->tls;
 	lineage->ancestors = lineage_sources(parent);
 	for (size_t i = 0; i < parent->hosts.count; i++) {
 		const char *host = pairs_get(&lineage->hosts, parent->hosts.items[i].value);
@@ -316,44 +324,9 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	lineage->replicas = options->replicas;
 	lineage->has_env = manifest->branch_env.count > 0;
 	lineage->machine = xstrdup(member ? member->id : NULL);
-	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
-		add_volume(branch, manifest, &manifest->volumes[i]);
+	if (streq(options->volumes, "copy"))
+		branch_volumes_add(branch->head, manifest, lineage);
 	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
-}
-
-/* Asks only the machines of the source's volumes, so that no other one delays the branch. */
-static bool fits_at_home(struct branch *branch)
-{
-	const struct lineage *lineage = &branch->lineage;
-	_cleanup_free_ struct plan_volume *volumes = xcalloc(lineage->n_volumes, sizeof(*volumes));
-	const struct plan plan = { .ns = (char *)branch->ns,
-				   .volumes = volumes,
-				   .n_volumes = lineage->n_volumes };
-	_cleanup_(moves_freep) struct moves *moves = NULL;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	for (size_t i = 0; i < lineage->n_volumes; i++)
-		volumes[i] = (struct plan_volume){ .name = lineage->volumes[i].volume,
-						   .machine = lineage->volumes[i].machine,
-						   .driver = lineage->volumes[i].driver,
-						   .fill = &lineage->volumes[i] };
-	moves_measure(branch->ctl, &plan, branch->source, CLAIM_SPARE, &moves, &failure);
-	return !failure_is_set(&failure) || failure.code != FAILURE_REFUSED;
-}
-
-/* If no machine has room, the measurement of the plan refuses the branch. */
-static int choose_sites(struct branch *branch)
-{
-	_cleanup_(inventory_clear) struct inventory copies = { 0 };
-	int code = 0;
-
-	if (branch->lineage.machine || !branch->lineage.n_volumes ||
-	    branch->inventory.snapshot->n_members < 2 || fits_at_home(branch))
-		return 0;
-	code = lookup_copies(branch->ctl, branch->source, NULL, INVENTORY_SIZES, &copies);
-	if (!code)
-		branch_choose_sites(&copies, branch->filling.release->manifest, &branch->lineage);
-	return code;
 }
 
 /* --- the deploy */
@@ -399,6 +372,22 @@ static int execute(struct branch *branch)
 	return code;
 }
 
+static void print_lifetime(const struct branch *branch)
+{
+	if (branch->lineage.internal)
+		terminal_line(stderr, "note: the containers of %s reach only each other",
+			      branch->ns);
+	if (branch->filling.release->manifest->n_volumes)
+		terminal_line(
+			stderr,
+			"note: a branch has no standby, so its data is lost with its machine");
+	if (branch->lineage.expire)
+		terminal_line(stderr,
+			      "note: %s is removed with its volumes after %s without a deploy or "
+			      "rollback",
+			      branch->ns, branch->options->expire);
+}
+
 static int run(struct branch *branch)
 {
 	struct deploy_task *task = &branch->filling.task;
@@ -416,11 +405,22 @@ static int run(struct branch *branch)
 	if (!code)
 		code = set_variables(branch, branch->filling.release->manifest);
 	if (!code)
-		code = describe(branch, branch->filling.release->manifest) ?: choose_sites(branch);
+		code = describe(branch, branch->filling.release->manifest);
+	if (!code && lineage_needs_previews(&branch->lineage))
+		code = features_require(branch->ctl, FEATURE_PREVIEWS,
+					"branch with --internal, --auth, --tls or --expire");
+	if (!code)
+		code = branch_volumes_place(branch->ctl, branch->inventory.snapshot,
+					    branch->filling.release->manifest, &branch->lineage);
+	if (!code && branch->passwords)
+		values_make(&branch->values.values, SECRET_BRANCH_AUTH, branch->passwords,
+			    strlen(branch->passwords));
 	if (!code)
 		code = branch_values_apply(&branch->values, branch->options->copy_secrets);
 	if (!code)
 		code = filling_plan(&branch->filling);
+	if (!code)
+		print_lifetime(branch);
 	if (code || branch->ctl->options.dry_run ||
 	    !session_confirm(!branch_needs_consent(&branch->lineage, branch->ctl->options.yes),
 			     "Copy the volumes, and start the branch?", branch->what, &code))
@@ -428,12 +428,14 @@ static int run(struct branch *branch)
 	return execute(branch);
 }
 
-static int attempt(struct ployzctl *ctl, const struct command *command, struct waiting *waiting)
+static int attempt(struct ployzctl *ctl, const struct command *command, const char *passwords,
+		   struct waiting *waiting)
 {
 	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl,
 							 .options = command->options,
 							 .source = command->words[0],
 							 .ns = command->words[1],
+							 .passwords = passwords,
 							 .waiting = waiting };
 
 	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
@@ -441,13 +443,35 @@ static int attempt(struct ployzctl *ctl, const struct command *command, struct w
 	return take_options(&branch) ?: (ctl->bus ? 0 : session_open(ctl)) ?: run(&branch);
 }
 
+/* The caller frees *ret in every case. */
+static int read_passwords(const char *path, char **ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **digests = NULL;
+	size_t size = 0;
+	const int r = streq(path, "-") ? fd_read(STDIN_FILENO, SECRET_VALUE_MAX, ret, &size)
+				       : file_read(path, SECRET_VALUE_MAX, ret, &size);
+
+	if (r < 0)
+		return session_refuse(FAILURE_INVALID, "name a file with lines USER:PASSWORD",
+				      "cannot read the file of --auth: %s", strerror(-r));
+	if (passwords_read(*ret, size, "", &digests, &failure) < 0)
+		return session_refuse(FAILURE_INVALID, failure.hint, "cannot use --auth %s: %s",
+				      path, failure.message);
+	return 0;
+}
+
 int verb_branch(struct ployzctl *ctl, const struct command *command)
 {
+	const struct branch_options *options = command->options;
+	_cleanup_(secret_text_freep) char *passwords = NULL;
 	struct waiting waiting = { 0 };
-	int code;
+	int code = options->auth ? read_passwords(options->auth, &passwords) : 0;
 
+	if (code)
+		return code;
 	do
-		code = attempt(ctl, command, &waiting);
+		code = attempt(ctl, command, passwords, &waiting);
 	while (waiting_repeats(ctl, &waiting));
 	return code;
 }

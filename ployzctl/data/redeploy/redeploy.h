@@ -1,9 +1,11 @@
 /* The verbs that deploy a stored revision, with its data if necessary: `rollback`, `migrate`,
- * `branch` and `promote`.
+ * `branch` and `promote`. rehearsal.h has the rehearsal of a release, which is made of such
+ * deploys.
  *
  * The int functions return 0, or an exit code after printing an error.
  *
- * It may use syntax/, core/, compose/, secrets/, values/, deploy/, copies/, volumes/ and lib/. */
+ * It may use syntax/, core/, compose/, secrets/, values/, deploy/, copies/, attach/, volumes/ and
+ * lib/. */
 #ifndef PLOYZ_PLOYZCTL_REDEPLOY_H
 #define PLOYZ_PLOYZCTL_REDEPLOY_H
 
@@ -20,6 +22,16 @@ int branch_take_hosts(char *const *words, struct lineage *lineage);
  * the source, or NULL. `what` completes "cannot". */
 int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
 		 const struct lineage *parent, const char *what);
+
+/* --- branch-volumes.c: `manifest` has the volumes of the source */
+
+/* Adds the live copies that `head`, the source's, names. */
+void branch_volumes_add(const struct head *head, const struct manifest *manifest,
+			struct lineage *lineage);
+/* Moves those without room to other machines. If none has room, the measurement of the plan refuses
+ * the branch. `manifest` has the name of the branch. */
+int branch_volumes_place(struct ployzctl *ctl, const struct snapshot *snapshot,
+			 const struct manifest *manifest, struct lineage *lineage);
 
 /* --- promote.c */
 

@@ -1,12 +1,16 @@
 /* `ployzctl ns rm`: deploys an empty manifest, and with --volumes also deletes the volumes. */
 #include "ployzctl/data/volumes/volumes.h"
 
+#include "lib/model/rules/expiry.h"
+
 struct ns_rm_options {
-	bool volumes;
+	bool volumes, expired;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_BOOL, offsetof(struct ns_rm_options, volumes), NULL, NULL,
 	  "also delete the volumes, with all their copies", 0, 0 },
+	{ "expired", CONFIG_BOOL, offsetof(struct ns_rm_options, expired), NULL, NULL,
+	  "with --volumes: refuse unless it is a branch whose date has passed", 0, 0 },
 	OPTION_YES(""),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
@@ -58,7 +62,21 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 	return result;
 }
 
-static int remove_all(struct ployzctl *ctl, char *ns)
+/* The deploy is bound to the commit that this head shows, so a later date refuses it. */
+static int check_kind(const struct snapshot_head *at, enum ns_rm_kind kind, const char *what)
+{
+	const uint64_t usec = at ? expiry_usec(at->head) : 0;
+
+	if (kind == NS_RM_EXPIRED && (!usec || usec > time_now_usec()))
+		return session_refuse(FAILURE_REFUSED, "run `ployzctl ns ls` to see the dates",
+				      "cannot %s: it has not expired", what);
+	if (kind == NS_RM_REHEARSAL && at && !head_is_rehearsal(at->head))
+		return session_refuse(FAILURE_REFUSED, "run `ployzctl ns ls`",
+				      "cannot %s: it is no rehearsal", what);
+	return 0;
+}
+
+int ns_rm_all(struct ployzctl *ctl, char *ns, enum ns_rm_kind kind)
 {
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = ns };
 	_cleanup_free_ char *what =
@@ -75,9 +93,12 @@ static int remove_all(struct ployzctl *ctl, char *ns)
 	if (code)
 		return code;
 	at = snapshot_head(deletion.inventory.snapshot, ns);
-	if (at && at->head->lineage)
-		terminal_line(stderr, "to delete: the secrets of branch %s", ns);
-	code = deletion_confirm(&deletion, question, what);
+	code = check_kind(at, kind, what);
+	if (!code && kind != NS_RM_REHEARSAL) {
+		if (at && at->head->lineage)
+			terminal_line(stderr, "to delete: the secrets of branch %s", ns);
+		code = deletion_confirm(&deletion, question, what);
+	}
 	if (code)
 		return code;
 	if (at)
@@ -103,11 +124,16 @@ int verb_ns_rm(struct ployzctl *ctl, const struct command *command)
 {
 	const struct ns_rm_options *options = command->options;
 	char *ns = command->words[0];
-	int code = session_open(ctl);
+	const enum ns_rm_kind kind = options->expired ? NS_RM_EXPIRED : NS_RM_ANY;
+	int code = 0;
 
+	if (options->expired && !options->volumes)
+		return session_refuse(FAILURE_INVALID, "add --volumes",
+				      "cannot use --expired: a branch expires with its volumes");
+	code = session_open(ctl);
 	if (code)
 		return code;
-	code = options->volumes ? remove_all(ctl, ns) : remove_services(ctl, ns);
+	code = options->volumes ? ns_rm_all(ctl, ns, kind) : remove_services(ctl, ns);
 	if (code == EXIT_DONE || code == EXIT_CLEANUP_PENDING)
 		creators_namespace_removed(ctl, ns);
 	return code;

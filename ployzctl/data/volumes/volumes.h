@@ -114,6 +114,13 @@ int verb_volume_prune(struct ployzctl *ctl, const struct command *command);
 
 /* --- ns-rm.c */
 
+enum ns_rm_kind {
+	NS_RM_ANY,
+	NS_RM_EXPIRED,
+	NS_RM_REHEARSAL, /* it is removed without a question */
+};
+/* Removes a namespace of that kind with its volumes, and returns the exit code. */
+int ns_rm_all(struct ployzctl *ctl, char *ns, enum ns_rm_kind kind);
 extern const struct verb_options options_ns_rm;
 int verb_ns_rm(struct ployzctl *ctl, const struct command *command);
 

@@ -14,6 +14,7 @@
 #include "ployzctl/automation/protect/protect.h"
 #include "ployzctl/cluster/machines/drain.h"
 #include "ployzctl/data/offsite/offsite.h"
+#include "ployzctl/data/redeploy/rehearsal.h"
 #include "ployzctl/meta/schema/schema.h"
 #include "ployzctl/report/inspect/trace.h"
 #include "ployzctl/report/overview/overview.h"
@@ -175,8 +176,8 @@ const struct output outputs[] = {
 	{ "ps", { &instance_output } },
 	{ "top", { &usage_output, &route_usage_output } },
 	{ "logs", { &progress_schema, &failed_request_output } },
-	{ "plan", { &plan_output } },
-	{ "deploy", { PLANNED, &watch_result_schema } },
+	{ "plan", { &plan_output, &rehearsal_schema } },
+	{ "deploy", { PLANNED, &watch_result_schema, &rehearsal_schema } },
 	{ "rollback", { PLANNED } },
 	{ "restart", { PLANNED } },
 	{ "scale", { PLANNED } },

@@ -68,7 +68,7 @@ my $THREADED = 'program/libployz/{handover,bus}.t program/{leased/leased,placerd
 	program/meshd/{meshd,store,machine}.t cluster/engine/agentd.t';
 
 my @ATTACKERS = (
-	container => 'cluster/access/{hostile-container,isolation}.t program/agentd/{firewall,tables}.t
+	container => 'cluster/access/{hostile-container,hostile-branch,isolation}.t program/agentd/{firewall,tables}.t
 		program/{dnsd,routed}/shares.t program/ployzctl/terminal.t',
 	daemon => 'program/meshd/hostile-bus*.t cluster/access/hostile-daemon.t hosts/units/units.t',
 	manifest => 'cluster/access/hostile-manifest.t unit/libployz/{manifest,route}-crowded.c unit/routed/crowded.c

@@ -227,7 +227,8 @@ int deploy_task_submit(struct deploy_task *task)
 		strbuf_printf(fake.result, " %s=%s", task->fills[i].volume,
 			      task->fills[i].snapshot);
 	task->committed = !code;
-	task->failed_service = xstrdup(word(fake.options, "service"));
+	task->record = codec_new(&deploy_schema);
+	task->record->failed_service = xstrdup(word(fake.options, "service"));
 	return code;
 }
 

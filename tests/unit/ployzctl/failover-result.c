@@ -72,7 +72,7 @@ static char *judge_page(const char *keys, int64_t status)
 		"'udp'}}%s}}}",
 		keys);
 	const int64_t port = service_page_port(manifest->services);
-	_cleanup_free_ char *fault = consent_page_fault(manifest->services, port, status);
+	_cleanup_free_ char *fault = port_page_fault(manifest->services, port, status);
 
 	if (!port)
 		return xstrdup("no page");

@@ -6,19 +6,18 @@ recipe() { # recipe NUMBER: prints that block of commands.
 	sed -n '/^## Preview environments/,/^## /p' docs/branches.md | awk -v RS= -v n="$1" '/^    / && ++block == n'
 }
 
-# ci_job NUMBER NAME: runs a block as a CI job does, with a checkout that has no .env, and a SECRET_KEY of its own.
+# ci_job NUMBER NAME: runs a block as a CI job does, with a checkout that has no .env.
 ci_job() {
-	with_engine "$builder" in_project env "$(grep ^DB_PASSWORD= "$work/good/.env")" SECRET_KEY=preview \
-		sh -ec "$(recipe "$1")" >"$work/shipped" 2>&1 </dev/null
+	with_engine "$builder" in_project sh -ec "$(recipe "$1")" >"$work/shipped" 2>&1 </dev/null
 	if ! is $? 0 "$2" || [ -n "${SHOW-}" ]; then
 		diag "$(cat "$work/shipped")"
 	fi
 }
 
-preview_http() (
-	HOST=pr-42.localhost
-	http "$observer" "$1"
-)
+preview_http() { # preview_http PATH [USER:PASSWORD]
+	curl -sS --fail --noproxy '*' --max-time 30 --cacert "$work/ca.pem" --user "${2-ann:sesame}" \
+		--connect-to "::$(address "$observer"):443" "https://pr-42.localhost$1"
+}
 
 preview_serves() { # preview_serves EDITION
 	preview_http / | grep -F "<h1>Help desk $1</h1>"
@@ -36,12 +35,14 @@ engine_volumes() {
 
 source_before=$(revision && containers desk) volumes_before=$(engine_volumes)
 rm "$project/.env"
+echo ann:sesame >"$work/passwords"
 ok 'the key is added' env -C "$work" PLOYZ_DIR="$lab/$builder" sh -ec "$(recipe 1)"
 
 set_edition proposed
 append tickets/models.py '    rating = models.IntegerField(null=True)'
 add_migration 0099_rating "migrations.AddField('ticket', 'rating', models.IntegerField(null=True))"
 ci_job 2 'the first job creates the preview'
+on "$observer" cert ca >"$work/ca.pem"
 ok 'it serves the code of the request' within 30 preview_serves proposed
 is "$(preview_http /tickets/1/attachment)" "$(head -n 1 "$work/written")" 'it has the tickets and the uploads'
 is "$(preview_http /tickets.json | jq '.tickets[0] | has("rating")')" true 'its database has the new column'
@@ -50,6 +51,7 @@ set_edition amended
 ci_job 2 'the second job updates it'
 ok 'it serves the second change' within 30 preview_serves amended
 is "$(allowed_hosts pr-42)" 'pr-42.localhost 127.0.0.1' 'it has kept its permitted hosts'
+like "$(preview_http / eve:guess 2>&1)" 401 'and its password'
 is "$(allowed_hosts desk)" '*' 'the source has its own'
 
 ci_job 3 'the request is closed'

@@ -1,5 +1,8 @@
 /* Reads the secret of a route's `auth`, and makes the digests that a gateway compares (pure). */
-#include "certd/x509.h"
+#include "lib/model/gateway/passwords.h"
+
+#include "lib/base/str.h"
+#include "lib/crypto/secret.h"
 
 #define USERS_MAX 200
 #define BOM "\xef\xbb\xbf"

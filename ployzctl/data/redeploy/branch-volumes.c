@@ -1,0 +1,73 @@
+/* Lists the volumes that a branch copies, and finds machines with room for them. */
+#include "ployzctl/data/redeploy/redeploy.h"
+
+/* The volume of a service with slots is on their machine, even if it was shared before. */
+static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
+					   const char *volume)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		const struct service *spec = manifest_service(manifest, service->name);
+
+		if (spec && service->n_slots && service_mounts(spec, volume))
+			return head_volume(head, volume, service->slots[0].machine);
+	}
+	return head_volume(head, volume, NULL);
+}
+
+void branch_volumes_add(const struct head *head, const struct manifest *manifest,
+			struct lineage *lineage)
+{
+	for (size_t i = 0; i < manifest->n_volumes; i++) {
+		const struct volume *volume = &manifest->volumes[i];
+		const struct head_volume *record = record_of(head, manifest, volume->name);
+
+		if (volume->mode == VOLUME_SHARED)
+			terminal_line(
+				stderr,
+				"volume %s starts empty: it is shared, so each machine has its own",
+				volume->name);
+		else if (record && !record->uncommitted)
+			*array_add(lineage->volumes, lineage->n_volumes) = (struct fill){
+				.volume = xstrdup(volume->name),
+				.machine = xstrdup(lineage->machine ?: record->machine),
+				.from = xstrdup(record->machine),
+				.generation = record->generation,
+				.driver = record->driver,
+			};
+	}
+}
+
+/* Asks only the machines of the source's volumes, so that no other one delays the branch. */
+static bool fits_at_home(struct ployzctl *ctl, const char *ns, const struct lineage *lineage)
+{
+	_cleanup_free_ struct plan_volume *volumes = xcalloc(lineage->n_volumes, sizeof(*volumes));
+	const struct plan plan = { .ns = (char *)ns,
+				   .volumes = volumes,
+				   .n_volumes = lineage->n_volumes };
+	_cleanup_(moves_freep) struct moves *moves = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < lineage->n_volumes; i++)
+		volumes[i] = (struct plan_volume){ .name = lineage->volumes[i].volume,
+						   .machine = lineage->volumes[i].machine,
+						   .driver = lineage->volumes[i].driver,
+						   .fill = &lineage->volumes[i] };
+	moves_measure(ctl, &plan, lineage->source, CLAIM_SPARE, &moves, &failure);
+	return !failure_is_set(&failure) || failure.code != FAILURE_REFUSED;
+}
+
+int branch_volumes_place(struct ployzctl *ctl, const struct snapshot *snapshot,
+			 const struct manifest *manifest, struct lineage *lineage)
+{
+	_cleanup_(inventory_clear) struct inventory copies = { 0 };
+	int code = 0;
+
+	if (lineage->machine || !lineage->n_volumes || snapshot->n_members < 2 ||
+	    fits_at_home(ctl, manifest->ns, lineage))
+		return 0;
+	code = lookup_copies(ctl, lineage->source, NULL, INVENTORY_SIZES, &copies);
+	if (!code)
+		branch_choose_sites(&copies, manifest, lineage);
+	return code;
+}

@@ -1,0 +1,408 @@
+/* Carries out the three deploys of a rehearsal, and removes its branch. */
+#include "ployzctl/data/redeploy/rehearsal.h"
+
+#include "lib/model/rules/expiry.h"
+#include "lib/model/rules/http-port.h"
+#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/rules/safeguards.h"
+#include "ployzctl/client/attach/attach.h"
+#include "ployzctl/client/values/values.h"
+#include "ployzctl/data/redeploy/redeploy.h"
+#include "ployzctl/data/volumes/volumes.h"
+
+/* A revision as it runs in the branch. */
+struct stage {
+	const struct manifest *original; /* has the routes, which show the pages */
+	struct manifest *manifest;
+	const struct pairs *digests, *references;
+	struct rehearsal_code *result;
+};
+
+struct rehearsing {
+	struct ployzctl *ctl;
+	struct rehearsal_order *order;
+	struct rehearsal *report;
+	struct inventory inventory; /* of the source */
+	const struct head *head;    /* likewise */
+	struct release *release;    /* likewise */
+	struct lineage lineage;
+	struct stage old, new;
+	struct pairs new_digests;
+	struct secret_copies *secrets;
+	bool is_submitted;   /* the branch may exist */
+	struct ns_view view; /* of the branch, after the last deploy that has committed */
+	char **finished;     /* its services that have run to an end */
+};
+
+static void rehearsing_clear(struct rehearsing *r)
+{
+	strv_free(r->finished);
+	ns_view_clear(&r->view);
+	secret_copies_free(r->secrets);
+	pairs_free(&r->new_digests);
+	manifest_free(r->new.manifest);
+	manifest_free(r->old.manifest);
+	codec_clear(&lineage_schema, &r->lineage);
+	release_free(r->release);
+	inventory_clear(&r->inventory);
+	rehearsal_free(r->report);
+}
+
+/* --- the preparation; its int functions return 0, or an exit code after printing an error */
+
+static int check_name(const struct rehearsing *r)
+{
+	const char *ns = r->report->ns;
+	const struct snapshot_head *at = snapshot_head(r->inventory.snapshot, ns);
+	_cleanup_free_ char *hint = xasprintf(
+		"wait for its end; if its command was killed, run `ployzctl ns rm %s --volumes`",
+		ns);
+
+	if (!name_valid(ns))
+		return session_refuse(FAILURE_INVALID, "deploy without --rehearse",
+				      "cannot rehearse namespace %s: its name is too long",
+				      r->report->source);
+	if (!at || (head_is_empty(at->head) && !at->head->open))
+		return 0;
+	if (!head_is_rehearsal(at->head))
+		return session_refuse(FAILURE_INVALID, "give that namespace another name",
+				      "cannot rehearse namespace %s: namespace %s exists",
+				      r->report->source, ns);
+	return session_refuse(FAILURE_LEASE_HELD, hint,
+			      "cannot rehearse namespace %s: another rehearsal has not ended",
+			      r->report->source);
+}
+
+static int make_manifest(const struct rehearsing *r, struct stage *stage)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	stage->manifest = codec_copy(&manifest_schema, stage->original);
+	rehearsal_reduce(stage->manifest);
+	strv_free(lineage_apply(&r->lineage, r->report->ns, stage->manifest));
+	if (safeguards_check(&r->lineage, stage->manifest, &failure) < 0 ||
+	    manifest_recheck(stage->manifest, &failure) < 0)
+		return session_refuse(FAILURE_INVALID, "deploy without --rehearse",
+				      "cannot rehearse namespace %s: %s", r->report->source,
+				      failure.message);
+	return 0;
+}
+
+/* The machines of the branch may know other images by the same names. */
+static void pin_images(struct rehearsing *r)
+{
+	const struct plan *plan = r->order->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+
+		if (slot->digest && slot->action != SLOT_REMOVE &&
+		    !strv_contains(r->order->pull, slot->service) &&
+		    !pairs_get(&r->new_digests, slot->service))
+			pairs_add(&r->new_digests, slot->service, slot->digest);
+	}
+}
+
+static int choose_data(struct rehearsing *r)
+{
+	const struct inventory_item *oldest = NULL;
+
+	branch_volumes_add(r->head, r->release->manifest, &r->lineage);
+	oldest = rehearsal_choose_standbys(&r->inventory, r->head, &r->lineage);
+	if (!oldest)
+		return branch_volumes_place(r->ctl, r->inventory.snapshot, r->old.manifest,
+					    &r->lineage);
+	r->report->standbys = xstrdup(oldest->machine);
+	r->report->data_at = xstrdup(oldest->copy->capture->taken);
+	return 0;
+}
+
+static void add_unstored(struct secrets *list, const struct secret_set *set)
+{
+	struct secret *secret = (struct secret *)secrets_find(list, set->ns, set->name);
+	const struct secret_version version = { .version = set->version,
+						.sealed = set->sealed,
+						.recipients = set->recipients,
+						.n_recipients = set->n_recipients };
+
+	if (!secret) {
+		secret = *array_add(list->items, list->count) = codec_new(&secret_schema);
+		secret->ns = xstrdup(set->ns);
+		secret->name = xstrdup(set->name);
+	}
+	codec_copy_into(&secret_version_schema, array_add(secret->versions, secret->n_versions),
+			&version);
+}
+
+/* Copies the versions of both revisions at once. The services of `both` share their settings with
+ * the two manifests, which so get the numbers of the copies. */
+static int copy_secrets(struct rehearsing *r)
+{
+	const struct values *values = r->order->values;
+	const struct secret_copying how = { .source = r->report->source, .replace_own = true };
+	const struct manifest *manifests[] = { r->old.manifest, r->new.manifest };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secrets_clear) struct secrets source = { 0 }, own = { 0 };
+	struct manifest both = { .ns = r->report->ns };
+	int code = secret_copies_remove(r->ctl, both.ns); /* of a command that was killed early */
+
+	if (code)
+		return code;
+	if (secrets_read(r->ctl, how.source, NULL, &source, &failure) < 0 ||
+	    secrets_read(r->ctl, both.ns, NULL, &own, &failure) < 0)
+		return await_report(r->ctl, &failure);
+	for (size_t i = 0; i < values->n_sets; i++)
+		add_unstored(&source, &values->sets[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(manifests); i++)
+		for (size_t j = 0; j < manifests[i]->n_services; j++)
+			*array_add(both.services, both.n_services) = manifests[i]->services[j];
+	code = secret_copies_new(r->ctl, &source, &own, &how, &both, &r->secrets);
+	free(both.services);
+	return code;
+}
+
+static int prepare(struct rehearsing *r)
+{
+	const struct snapshot_head *at = NULL;
+	int code = lookup_copies(r->ctl, r->report->source, NULL, INVENTORY_STATES, &r->inventory)
+			   ?: check_name(r);
+
+	if (code)
+		return code;
+	at = snapshot_head(r->inventory.snapshot, r->report->source);
+	if (!at)
+		return namespace_report_missing(r->inventory.snapshot, r->report->source);
+	r->head = at->head;
+	code = filling_release(r->ctl, r->head, "rehearse the release", &r->release);
+	if (code)
+		return code;
+	r->lineage = (struct lineage){ .source = xstrdup(r->head->ns),
+				       .revision = r->head->revision,
+				       .ancestors = head_sources(r->head),
+				       .internal = true,
+				       .rehearsal = true,
+				       .expire = EXPIRY_QUIET_USEC };
+	r->old = (struct stage){ r->release->manifest, NULL, &r->release->digests,
+				 &r->release->references, &r->report->baseline };
+	r->new = (struct stage){ r->order->values->manifest, NULL, &r->new_digests, NULL,
+				 &r->report->new_code };
+	pin_images(r);
+	return make_manifest(r, &r->old) ?: make_manifest(r, &r->new) ?: choose_data(r) ?: copy_secrets(r);
+}
+
+/* --- the deploys */
+
+static void find_finished(struct rehearsing *r, const struct head *head)
+{
+	strv_free(steal(r->finished));
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		const struct slot *slot = service->n_slots ? service->slots : NULL;
+		const struct instance *fact =
+			slot ? workload_state(&r->view.workload, slot->machine, slot->instance).last
+			     : NULL;
+
+		if (fact && fact->finished && !service->schedule)
+			strv_push(&r->finished, xstrdup(service->name));
+	}
+}
+
+static void test_pages(struct rehearsing *r, const struct stage *stage, const struct head *head)
+{
+	struct rehearsal_code *result = stage->result;
+	const uint64_t until_usec = boot_now_usec() + PAGES_USEC;
+
+	for (size_t i = 0; !result->reason && i < stage->original->n_services; i++) {
+		const struct service *spec = &stage->original->services[i];
+		const struct head_service *service = head_service(head, spec->name);
+		_cleanup_free_ char *fault = NULL;
+		int64_t status = 0;
+
+		if (!service || !service->n_slots || !service_page_port(spec) ||
+		    strv_contains(r->finished, spec->name))
+			continue;
+		fault = page_test(r->ctl,
+				  &(struct page_test){ head->ns, spec, service->slots, until_usec },
+				  &status);
+		if (fault)
+			result->reason = xasprintf("service %s: %s", spec->name, fault);
+		else if (status)
+			strv_push(&result->pages, xstrdup(spec->name));
+	}
+	result->state = result->reason ? CODE_FAILS : CODE_WORKS;
+}
+
+/* Returns the head of the branch (borrowed), or NULL if the deploy has not committed. */
+static const struct head *judge(struct rehearsing *r, const struct stage *stage,
+				const struct deploy_task *task)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct error *error = task->record ? task->record->failure : NULL;
+	const struct snapshot_head *at = NULL;
+
+	stage->result->deploy = task->record ? xstrdup(task->deploy) : NULL;
+	if (!task->committed) {
+		stage->result->reason = error ? xstrdup(error->message) : NULL;
+		if (rehearsal_blames_code(task->record))
+			stage->result->state = CODE_FAILS;
+		return NULL;
+	}
+	ns_view_clear(&r->view);
+	r->view = (struct ns_view){ 0 };
+	if (ns_gather(r->ctl, r->report->ns, &r->view, &failure) == 0)
+		at = snapshot_head(r->view.snapshot, r->report->ns);
+	if (!at || !at->head->n_services) {
+		stage->result->reason = xstrdup(failure.message ?: "its branch has been removed");
+		return NULL;
+	}
+	find_finished(r, at->head);
+	test_pages(r, stage, at->head);
+	return at->head;
+}
+
+static struct deploy_task task_of(const struct rehearsing *r, const struct stage *stage,
+				  const char *title)
+{
+	terminal_line(stderr, "rehearsal: %s", title);
+	return (struct deploy_task){ .ctl = r->ctl,
+				     .verb = VERB_DEPLOY,
+				     .subject = SUBJECT_DEPLOY,
+				     .manifest = stage->manifest,
+				     .digests = stage->digests,
+				     .references = stage->references,
+				     .no_port_check = r->order->no_port_check,
+				     .is_step = true };
+}
+
+static void run_baseline(struct rehearsing *r)
+{
+	_cleanup_(deploy_task_clear) struct deploy_task task =
+		task_of(r, &r->old, "starting the present revision on an isolated copy");
+	const struct head *head = NULL;
+
+	task.verb = VERB_BRANCH;
+	task.subject = SUBJECT_BRANCH;
+	task.lineage = &r->lineage;
+	if (deploy_task_plan(&task) || deploy_task_measure(&task))
+		return;
+	r->is_submitted = true;
+	if (!secret_copies_store(r->secrets))
+		deploy_task_submit(&task);
+	head = judge(r, &r->old, &task);
+	if (head && head->lineage && r->lineage.n_volumes && !r->report->data_at)
+		r->report->data_at = xstrdup(head->lineage->at);
+}
+
+/* The deploy of a name without services would start an ordinary namespace, with the source's keys.
+ * So each later deploy is bound to the commit that the branch was last seen with. */
+static void deploy_in_branch(const struct rehearsing *r, struct deploy_task *task)
+{
+	const struct snapshot_head *at = snapshot_head(r->view.snapshot, r->report->ns);
+
+	task->approved = true;
+	task->plan_seq = (int64_t)head_committed(at->head, at->sequence);
+	if (!deploy_task_plan(task))
+		deploy_task_submit(task);
+}
+
+static void run_release(struct rehearsing *r)
+{
+	_cleanup_(deploy_task_clear) struct deploy_task task =
+		task_of(r, &r->new, "deploying the release there");
+	const struct head *head = NULL;
+
+	task.pull = r->order->pull;
+	deploy_in_branch(r, &task);
+	head = judge(r, &r->new, &task);
+	if (task.record)
+		rehearsal_add_migrations(r->report, task.record, r->finished);
+	for (size_t i = 0; head && i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+
+		if (service->digest)
+			pairs_add(&r->order->digests, service->name, service->digest);
+		if (service->digest && service->reference)
+			pairs_add(&r->order->references, service->name, service->reference);
+	}
+}
+
+static void run_old_code(struct rehearsing *r)
+{
+	_cleanup_(deploy_task_clear) struct deploy_task task =
+		task_of(r, &r->old, "starting the old code on the new schema");
+
+	r->old.result = &r->report->old_code;
+	deploy_in_branch(r, &task);
+	judge(r, &r->old, &task);
+}
+
+static bool may_follow(const struct rehearsing *r, const struct rehearsal_code *before)
+{
+	return before->state == CODE_WORKS && !r->ctl->signalled && !r->ctl->ended;
+}
+
+static void run_stages(struct rehearsing *r)
+{
+	_cleanup_(strv_freep) char **old_migrations = NULL;
+
+	run_baseline(r);
+	old_migrations = strv_copy(r->finished);
+	if (may_follow(r, &r->report->baseline))
+		run_release(r);
+	rehearsal_drop_migrations(r->old.manifest, old_migrations);
+	if (may_follow(r, &r->report->new_code))
+		run_old_code(r);
+}
+
+/* A branch that leased has refused has no entry, and so only its secrets. */
+static int remove_branch(const struct rehearsing *r)
+{
+	_cleanup_(inventory_clear) struct inventory now = { 0 };
+	const int code = lookup_snapshot(r->ctl, &now);
+
+	if (code)
+		return code;
+	terminal_line(stderr, "rehearsal: removing the copy");
+	if (!snapshot_head(now.snapshot, r->report->ns))
+		return secret_copies_remove(r->ctl, r->report->ns);
+	return ns_rm_all(r->ctl, r->report->ns, NS_RM_REHEARSAL);
+}
+
+/* The results of the branch's deploys are progress, and none of the command's results. */
+static int run_as_progress(struct rehearsing *r)
+{
+	struct ployzctl *ctl = r->ctl;
+	const bool json = ctl->options.json;
+	FILE *results = stdout;
+	int code = 0;
+
+	ctl->options.json = false;
+	stdout = stderr;
+	code = prepare(r);
+	if (!code)
+		run_stages(r);
+	if (r->is_submitted && (ctl->signalled || ctl->ended || remove_branch(r)))
+		terminal_line(stderr, "note: the cluster removes %s in a few minutes",
+			      r->report->ns);
+	stdout = results;
+	ctl->options.json = json;
+	return code;
+}
+
+int rehearsal_run(struct ployzctl *ctl, struct rehearsal_order *order)
+{
+	_cleanup_(rehearsing_clear) struct rehearsing r = {
+		.ctl = ctl, .order = order, .report = codec_new(&rehearsal_schema)
+	};
+	int code = 0;
+
+	r.report->source = xstrdup(order->plan->ns);
+	r.report->ns = rehearsal_name(order->plan->ns);
+	code = run_as_progress(&r);
+	if (code)
+		return code;
+	if (ctl->signalled || ctl->ended)
+		return EXIT_INTERRUPTED;
+	r.report->result = rehearsal_judge(r.report);
+	return rehearsal_conclude(ctl, r.report, order->deploys);
+}
