@@ -7,7 +7,7 @@
 #include "leased/leased.h"
 
 #include "lib/model/manifest/policy.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 #include "lib/store/streams.h"
 
 struct quota {

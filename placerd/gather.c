@@ -4,7 +4,7 @@
 
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/namespace/takeover.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 struct gathering {
 	LIST_ENTRY(gathering) entry;

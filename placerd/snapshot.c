@@ -4,7 +4,7 @@
 
 #include "lib/model/gateway/pause.h"
 #include "lib/model/recovery/offsite.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 struct snapshot_reading {
 	char *ns;      /* the planned namespace; NULL: all */

@@ -63,14 +63,13 @@ const struct verb verbs[] = {
 	  SIZE_MAX, NULL, &options_logs, VERB_READS, VERB_LOG, VERBS_DAILY,
 	  "-f --since 10m shop/web" },
 	{ "plan",
-	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--no-build] "
-	  "[--rehearse]",
+	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--no-build]",
 	  "Show what a deploy would do, and why; exit with 1 if there are changes", run_plan, 0, 0,
 	  NULL, &options_plan, VERB_READS, 0, VERBS_DAILY, "-f shop.yaml" },
 	{ "deploy",
 	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
 	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v] "
-	  "[--rehearse] [--pull] [SERVICE]...",
+	  "[--pull] [SERVICE]...",
 	  "Deploy a namespace and show its progress", run_deploy, 0, SIZE_MAX, NULL,
 	  &options_deploy, VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
 	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--dry-run] [--why TEXT] [-v]",

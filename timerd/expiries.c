@@ -9,7 +9,7 @@
 #define FIRST_RETRY_USEC (60 * SECOND_USEC)
 /* Each attempt may add entries to the namespace's log. */
 #define LAST_RETRY_USEC (6 * 3600 * SECOND_USEC)
-#define TURN_FACTOR 5 /* a removal takes that much longer than the claim of a schedule */
+#define TURN_FACTOR 5 /* times due_stagger_usec(), so that the first machine has time to begin */
 
 struct expiring {
 	uint64_t due_usec;    /* wall clock */
@@ -79,7 +79,10 @@ static void on_end(int status, const char *output, void *userdata)
 	struct expiries *expiries = userdata;
 	struct expiring *branch = map_get(&expiries->branches, expiries->ns);
 
-	if (status == 0)
+	/* A deploy, such as a long migration in a rehearsal, still runs. */
+	if (branch && status == failure_exit(FAILURE_LEASE_HELD))
+		branch->retry_usec = FIRST_RETRY_USEC;
+	else if (status == 0)
 		log_notice("removed branch %s, which has expired", expiries->ns);
 	else
 		log_warning("cannot remove expired branch %s: %s", expiries->ns, output);

@@ -4,7 +4,7 @@
 #include "agentd/agentd.h"
 
 #include "lib/model/manifest/policy.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 struct policy_seen {
 	struct policy *policy; /* NULL: the policy cannot be decoded */

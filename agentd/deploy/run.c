@@ -472,7 +472,7 @@ static bool use_copies(struct run *run)
 	return r == 0;
 }
 
-/* Podman has filled the volumes even if it then refuses a command that the image lacks. */
+/* Any answer of the engine suffices, because Podman fills the volumes before it may refuse. */
 static void on_initialized(const struct engine_answer *answer, void *userdata)
 {
 	struct run *run = userdata;

@@ -24,7 +24,7 @@ void file_access_add(struct strbuf *list, const struct service *service, const s
 		owners_add(list, (uid_t)owner.uid, (gid_t)owner.gid, path);
 }
 
-/* As root, which it is in `ployzctl dev`, agentd may start before ployz-volume and needs none. */
+/* As root, which it is in `ployzctl dev`, agentd changes the owners without ployz-volume. */
 static int change(const struct agentd *agentd, const char *directory, bool applies,
 		  struct failure *failure)
 {

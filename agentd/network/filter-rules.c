@@ -430,17 +430,19 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* The engine masquerades container traffic regardless of the network's options. Only the first
  * matching NAT rule applies to a connection, so this rule comes first and preserves the source
  * address. Other machines identify containers by that address, and WireGuard accepts only addresses
- * in this subnet. */
+ * in this subnet. The resolver likewise recognises the machine's own queries by their address. */
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)
 {
+	strbuf_printf(rules,
+		      "\tchain mesh {\n"
+		      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
+		      "\t\toifname \"lo\" ip saddr %s snat ip to ip saddr\n",
+		      model->address);
 	if (model->mesh)
-		strbuf_printf(rules,
-			      "\tchain mesh {\n"
-			      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
-			      "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n"
-			      "\t}\n",
+		strbuf_printf(rules, "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n",
 			      model->mesh, network);
+	strbuf_puts(rules, "\t}\n");
 }
 
 /* Refuses the connections of internal containers that would leave the cluster. They may still

@@ -43,7 +43,7 @@ static enum phase_result judge(struct rollout *r, const struct head *head)
 	return PHASE_DONE;
 }
 
-/* A released ployzctl does not know them, and an earlier revision may lack them. */
+/* The manifest of a released ployzctl, or of an earlier revision, may lack the safeguards. */
 static int apply_safeguards(struct rollout *r, struct failure *failure)
 {
 	const struct lineage *lineage = rollout_lineage(r);
@@ -53,6 +53,16 @@ static int apply_safeguards(struct rollout *r, struct failure *failure)
 	safeguards_apply(lineage, r->base, r->manifest);
 	return safeguards_check(lineage, r->manifest, failure)
 		       ?: manifest_recheck(r->manifest, failure);
+}
+
+/* A released ployzctl can also branch a branch. */
+static enum phase_result inherit_safeguards(struct rollout *r)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (r->origin->lineage)
+		safeguards_inherit(r->request->lineage, r->origin->lineage);
+	return apply_safeguards(r, &failure) < 0 ? rollout_fail(r, &failure) : PHASE_DONE;
 }
 
 enum phase_result phase_origin_start(struct rollout *r)
@@ -95,7 +105,8 @@ enum phase_result phase_origin_poll(struct rollout *r)
 		read_clear(&r->read); /* the next tick reads again */
 		return PHASE_WAIT;
 	}
-	return judge(r, r->origin);
+	result = judge(r, r->origin);
+	return result == PHASE_DONE && r->phase == PHASE_ORIGIN ? inherit_safeguards(r) : result;
 }
 
 enum phase_result phase_recheck_start(struct rollout *r)

@@ -95,6 +95,8 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	case VERDICT_ANSWER:
 		answer = c->rpc.answer;
 		c->resumption = resumption_of(answer->instance);
+		if (c->old_lingers && c->resumption == EFFECT_UNFINISHED)
+			c->resumption = EFFECT_POSSIBLE;
 		/* Wait until the instance has reached a stable state: gateways queue its requests
 		 * only while the deploy is open. */
 		if (answer->instance && !has_settled((enum instance_state)answer->instance->state))
@@ -120,8 +122,9 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 		break;
 	}
 	if (r->now_usec - r->phase_usec > RESUME_USEC) {
-		rollout_note(r, "%s on machine %s was resumed but is not ready yet", c->slot->old,
-			     candidate_old_machine(c));
+		rollout_note(r, "%s on machine %s %s", c->slot->old, candidate_old_machine(c),
+			     c->old_lingers ? "starts again when it has finished its task"
+					    : "was resumed but is not ready yet");
 		c->resumed = true;
 		return PHASE_DONE;
 	}

@@ -8,7 +8,7 @@
 #include <assert.h>
 
 #include "lib/model/namespace/takeover.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 /* The members of struct deploy_request that only some subjects permit. */
 enum members {

@@ -13,7 +13,8 @@
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
-/* How long the successor of a worker waits for its exit, and how long while requests are held. */
+/* How long the successor of a worker waits for its exit; the second applies during a site's pause.
+ */
 #define LAST_TASK_USEC (10 * 1000000ull)
 #define PAUSED_LAST_TASK_USEC 1000000ull
 #define NEXT_DEADLINE                                                                           \
@@ -394,6 +395,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 			return PHASE_WAIT;
 		}
 		if (has_waited_for_task(r, c) && !rollout_is_stopped(r, "candidate")) {
+			c->old_lingers = true;
 			rollout_note(r, "%s finishes its task beside its successor", c->slot->old);
 			enter_starting(r, c);
 			return PHASE_WAIT;

@@ -514,7 +514,9 @@ struct head *change_head(const struct rollout *r, const char *now, const char *n
 	set_text(&head->at, now);
 	drop_records(r, head->volumes, &head->n_volumes);
 	drop_records(r, head->uncommitted, &head->n_uncommitted);
-	if (change_adopts(r))
-		add_record(r, head);
+	if (!change_adopts(r))
+		return head;
+	add_record(r, head);
+	head_forget_branch(r, head);
 	return head;
 }

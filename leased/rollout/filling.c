@@ -48,7 +48,7 @@ static bool has_filled(const struct rollout *r, const struct candidate *c)
 	return false;
 }
 
-/* A service has more dependencies than any of its dependencies has. */
+/* The fewest direct and indirect dependencies come first, which puts a service after its own. */
 struct candidate *filling_next(const struct rollout *r)
 {
 	struct candidate *next = NULL;

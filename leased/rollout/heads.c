@@ -5,6 +5,7 @@
 #include "lib/model/rules/expiry.h"
 #include "lib/model/rules/pauses.h"
 #include "lib/model/rules/hostname.h"
+#include "lib/model/rules/safeguards.h"
 
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
 
@@ -50,23 +51,36 @@ static struct lineage *lineage_next(const struct rollout *rollout, const char *n
 		lineage->at = xstrdup(rollout->taken ? rollout->taken : now);
 		free(steal(lineage->expires));
 	}
+	/* A store from a backup may lack the deploys that have moved the date. */
+	if (rollout->base && rollout->base->generation != rollout->generation)
+		free(steal(lineage->expires));
 	expiry_commit(lineage, request->verb, now);
 	return lineage;
 }
 
-/* A rehearsal has its lineage from its first entry on, so that it expires even without a commit. */
-static void open_rehearsal(const struct rollout *rollout, struct head *head, const char *now)
+/* A rehearsal has its lineage from its first entry on, so that it expires even without a commit.
+ * The date of a removed branch must not apply to what comes after it. */
+static void open_lineage(const struct rollout *rollout, struct head *head, const char *now)
 {
 	const struct deploy_request *request = rollout->request;
 
-	if (!head_is_empty(head))
-		return;
-	if (request->lineage && request->lineage->rehearsal) {
+	if (request->lineage && request->lineage->rehearsal && head_is_empty(head)) {
 		lineage_free(head->lineage);
 		head->lineage = lineage_next(rollout, now);
-	} else if (head_is_rehearsal(head)) {
+	} else if (head->lineage && !safeguards_lineage(head, request->verb)) {
 		expiry_cancel(head->lineage);
+	} else if (head->lineage && head->generation != rollout->generation) {
+		expiry_commit(head->lineage, VERB_DEPLOY, now);
 	}
+}
+
+void head_forget_branch(const struct rollout *rollout, struct head *head)
+{
+	const struct lineage *wanted = rollout->request->lineage;
+
+	if (!head_is_empty(head) && !safeguards_lineage(rollout->base, rollout->request->verb) &&
+	    !(wanted && wanted->rehearsal) && !operation_has(rollout->request->verb, TRAIT_REMOVES))
+		lineage_free(steal(head->lineage));
 }
 
 struct head *head_opened(const struct rollout *rollout, const struct head *before,
@@ -98,7 +112,7 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->yields = request_yields(request);
 	open->failover = failover_volumes(request, before);
 	head->open = open;
-	open_rehearsal(rollout, head, now);
+	open_lineage(rollout, head, now);
 	stamp(head, rollout, now, nonce);
 	return head;
 }
@@ -260,6 +274,7 @@ struct head *head_with_volumes(const struct rollout *rollout, const char *now, c
 		for (size_t i = 0; i < rollout->manifest->n_services; i++)
 			add_open_service(rollout, head->open, &rollout->manifest->services[i]);
 	add_new_volumes(rollout, head);
+	head_forget_branch(rollout, head);
 	stamp(head, NULL, now, nonce);
 	return head;
 }

@@ -183,6 +183,8 @@ struct head *head_closed(const struct head *opened, const char *outcome, const c
 			 const char *nonce);
 /* Returns the open head with the plan's new volumes, which are marked as uncommitted. */
 struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce);
+/* Keeps the first volumes of a later namespace from making it the removed branch again. */
+void head_forget_branch(const struct rollout *rollout, struct head *head);
 /* Returns the image id (borrowed) to record for a service without instances: the pinned one, or
  * else the one that it last ran under the same image name. NULL: its next start resolves the name.
  */

@@ -232,6 +232,7 @@ struct candidate {
 	struct rpc rpc;	     /* request about the candidate or its old instance */
 	bool repoll;	     /* a progress event arrived, so the request must be repeated */
 	bool reported_ready; /* as in the last event about the candidate */
+	bool old_lingers;    /* it was still finishing a task when the new one started */
 	bool old_runs;	     /* the old instance was running when its machine was locked */
 	bool prepared;	     /* the image is present on the candidate's machine */
 	bool started;	     /* a start request was sent, so the instance may exist */

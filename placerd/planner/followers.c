@@ -141,7 +141,7 @@ static void postpone_dependents(struct planning *planning, const char *name)
 	}
 }
 
-/* The restart after the commit must start the processes, also if two of them have routes. */
+/* Postpones each service with `after_commit` to the restart that follows the commit. */
 void followers_await_routes(struct planning *planning)
 {
 	const struct relocation *relocation = planning->input->relocation;

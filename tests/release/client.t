@@ -114,4 +114,6 @@ date=$(new --json ns show pr | jq -r .lineage.expires)
 sed -i 's/stop_grace_period: 1s$/stop_grace_period: 2s/' "$work/shop/compose.yaml"
 ok "the release's client deploys to it" old deploy --namespace pr
 is "$(safeguards "$date")" '[true,"branch-auth",true]' '  which keeps its isolation and its password, and moves its date'
+ok "the release's client branches it" old branch pr second --host pr.test=second.test --yes
+is "$(new --json ns show second | jq -c '[.lineage.internal, .lineage.auth]')" '[true,true]' '  with both safeguards'
 done_testing

@@ -6,7 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/crypto/signature.h"
 #include "lib/model/manifest/privileges.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 /* --- names and patterns */
 

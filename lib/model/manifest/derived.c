@@ -194,8 +194,8 @@ static void inherit(json_t *requested, const struct manifest *committed, enum fe
 }
 
 /* Returns the first feature whose keys the client does not know, or FEATURE_END. A client that has
- * sent a derived key has translated a file itself, and has omitted the keys that it knows and the
- * file no longer causes. Every translation with FEATURE_ALIKE has a key of that feature. */
+ * translated a Compose file sends every derived key that it knows and that the file causes. If it
+ * knows FEATURE_ALIKE, at least one key is of that feature. */
 static enum feature first_unknown(const struct manifest *requested, bool has_sent_key)
 {
 	_cleanup_(strv_freep) char **alike =
@@ -226,7 +226,8 @@ json_t *derived_choose(const struct manifest *requested, const struct manifest *
 	json = codec_encode(&manifest_schema, requested);
 	values = derived_split(names ?: committed->derived, json) ?: json_object();
 	if (may_inherit)
-		inherit(json, committed, first_unknown(requested, json_object_size(values)), values);
+		inherit(json, committed, first_unknown(requested, json_object_size(values)),
+			values);
 	return json_object_size(values) ? steal(values) : NULL;
 }
 

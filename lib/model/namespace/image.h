@@ -26,7 +26,7 @@ struct image_seen {
 	/* It was built on that machine and no registry has it, so it belongs to the asking
 	 * namespace if that takes over a Compose project which uses it. */
 	bool local_build;
-	bool passed_over;  /* the asking namespace has started a newer build here, without the name
+	bool passed_over;  /* the asking namespace runs a newer build, or has not asked for it
 			    */
 	bool inherits_env; /* not encoded: it declares a variable without a value */
 };

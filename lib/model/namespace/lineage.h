@@ -40,7 +40,7 @@ struct lineage {
 	bool internal;	 /* its containers reach only each other */
 	bool auth;	 /* its routes ask for the passwords in SECRET_BRANCH_AUTH */
 	bool tls;	 /* its routes have `tls: auto` */
-	bool rehearsal;	 /* see lib/model/rules/rehearsal-name.h */
+	bool rehearsal;	 /* see lib/model/cluster/rehearsal-name.h */
 	uint64_t expire; /* µs after the last deploy or rollback at which it is removed; 0: never */
 	char *expires;	 /* that date; RFC 3339 */
 };

@@ -5,7 +5,7 @@
 #include "lib/model/namespace/namespace.h"
 
 /* A branch is removed only when its log has had no entry for this long, or for its whole lifetime.
- * That time separates the steps of a rehearsal, however long each takes. */
+ * So a rehearsal is not removed between two of its deploys, however long each takes. */
 #define EXPIRY_QUIET_USEC (120 * 1000000ULL)
 
 /* Sets or removes the date of a lineage that a deploy with this verb commits at `now`. */

@@ -23,6 +23,13 @@ bool safeguards_is_internal(const struct head *head)
 	return (head->open && head->open->internal) || (lineage && lineage->internal);
 }
 
+void safeguards_inherit(struct lineage *lineage, const struct lineage *parent)
+{
+	lineage->internal |= parent->internal;
+	lineage->auth |= parent->auth;
+	lineage->tls |= parent->tls;
+}
+
 void safeguards_apply(const struct lineage *lineage, const struct head *head,
 		      struct manifest *manifest)
 {

@@ -9,6 +9,8 @@
 const struct lineage *safeguards_lineage(const struct head *head, const char *verb);
 /* Whether the namespace is an internal branch, or is becoming one. */
 bool safeguards_is_internal(const struct head *head);
+/* A copy of a branch has its data and its keys, so it gets its safeguards too. */
+void safeguards_inherit(struct lineage *lineage, const struct lineage *parent);
 /* Calls lineage_protect() with the version of the passwords that `head`, which may be NULL, uses.
  */
 void safeguards_apply(const struct lineage *lineage, const struct head *head,

@@ -360,6 +360,13 @@ static int choose_values(struct project *project)
 	if (!code)
 		code = has_own ? apply_own(project, branch)
 			       : manifest_file_adapt(project->manifest, c->ns, NULL);
+	if (lineage && !branch && (lineage->internal || lineage->auth))
+		terminal_line(
+			stderr,
+			"warning: branch %s has been removed, so this deploy makes an ordinary "
+			"namespace, without isolation or a password; for a branch, first run "
+			"`ployzctl branch %s %s` with its options",
+			c->ns, lineage->source, c->ns);
 	/* The `--env` of a removed branch is in no secret, so the own values would be incomplete.
 	 */
 	if (!code && lineage && !branch &&

@@ -393,6 +393,8 @@ static void take_grant(const struct compose_service *s, const struct node *grant
 	const char *target = compose_path(c, secret ? "/run/secrets" : "/",
 					  compose_text(grant, "target") ?: source);
 	const struct node *defined = node_get(node_get(c->project, kind), source);
+	const bool has_access =
+		compose_at(grant, "uid") || compose_at(grant, "gid") || compose_at(grant, "mode");
 	struct node *file = NULL;
 
 	if (node_get(compose_at(s->from, COMPOSE_OWN "/files"), target) ||
@@ -405,8 +407,11 @@ static void take_grant(const struct compose_service *s, const struct node *grant
 			      kind);
 	file = node_get(node_get(s->to, "files"), target);
 	remembered_mark(s);
-	if (file &&
-	    (compose_at(grant, "uid") || compose_at(grant, "gid") || compose_at(grant, "mode")))
+	if (has_access && compose_at(defined, "file"))
+		compose_note(
+			c, grant,
+			"`uid`, `gid` and `mode` apply, although Compose ignores them for a file");
+	if (has_access && file)
 		take_written_access(s, grant, file);
 	else if (secret)
 		warn_of_private_source(c, grant, defined);

@@ -46,9 +46,14 @@ static void take_hostname(const struct compose_service *s)
 	const char *name = compose_text(s->to, "hostname");
 	const char *written = compose_text(s->from, "hostname");
 
-	if (name && written && strcasecmp(name, written) != 0 && !is_routed(s->compose, name) &&
-	    !node_get(compose_at(s->from, COMPOSE_OWN), "aliases"))
+	if (!name || !written || strcasecmp(name, written) == 0 ||
+	    node_get(compose_at(s->from, COMPOSE_OWN), "aliases"))
+		return;
+	if (!is_routed(s->compose, name))
 		compose_list(s->to, "aliases", node_get(s->to, "hostname"), name);
+	if (compose_at(s->from, "domainname") && hostname_valid(written) &&
+	    !streq(written, s->to->key) && !is_routed(s->compose, written))
+		compose_list(s->to, "aliases", node_get(s->to, "hostname"), written);
 }
 
 void names_finish(struct compose *c)

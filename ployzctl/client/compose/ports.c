@@ -115,7 +115,7 @@ static const struct node *first_publisher(const struct compose_service *s, const
 	return s->from;
 }
 
-/* A route for one of the web ports replaces both, so the remedy has that of port 80 too. */
+/* A written route for port 443 also replaces port 80, so the advice includes a route for 80. */
 static const char *proxy_protocol_remedy(const struct compose_service *s, const struct node *port)
 {
 	const char *plain = "";

@@ -118,7 +118,7 @@ static void set_access(const struct comparison *cmp, struct file_choice choice, 
 			 node_string(c->origin, compose_print(c, "%s", owner)));
 }
 
-/* A file is taken in one of the rounds, which are in the order of its claim to a secret. */
+/* The number of secrets is limited, so the files get theirs in this order. */
 enum round { ROUND_WAS_SECRET, ROUND_OWN_MOUNT, ROUND_REST, ROUNDS };
 
 static enum round round_of(const struct copied_file *file, const struct setting *old)

@@ -1,4 +1,4 @@
-/* How `plan` and `deploy` call a rehearsal, which is made of the verbs for data. */
+/* The interface through which `plan` and `deploy` call data/redeploy/rehearsal.c. */
 #ifndef PLOYZ_PLOYZCTL_REHEARSE_H
 #define PLOYZ_PLOYZCTL_REHEARSE_H
 

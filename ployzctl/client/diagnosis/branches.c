@@ -1,5 +1,4 @@
-/* The problems of branches: one that has outlived its date has one, and a rehearsal has no other
- * (pure). */
+/* Finds the branches that have outlived their date, and hides the problems of rehearsals (pure). */
 #include "lib/model/rules/expiry.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 

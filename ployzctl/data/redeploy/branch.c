@@ -3,6 +3,7 @@
 #include "lib/model/gateway/passwords.h"
 #include "lib/model/namespace/branch-env.h"
 #include "lib/model/rules/mounts.h"
+#include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/deploy/branch-variables.h"
 #include "ployzctl/data/redeploy/branch-rules.h"
@@ -239,13 +240,10 @@ static int check_paths(const struct manifest *manifest, const char *what)
 	return 0;
 }
 
-/* A later deploy of the manifest file names the hosts of the first source. A copy of an internal
- * branch has the same keys, so it is internal too. */
+/* A later deploy of the manifest file names the hosts of the first source. */
 static void inherit(struct lineage *lineage, const struct lineage *parent)
 {
-	lineage->internal |= parent->internal;
-	lineage->auth |= parent->auth;
-	lineage->tls |= parent->tls;
+	safeguards_inherit(lineage, parent);
 	lineage->ancestors = lineage_sources(parent);
 	for (size_t i = 0; i < parent->hosts.count; i++) {
 		const char *host = pairs_get(&lineage->hosts, parent->hosts.items[i].value);
@@ -406,9 +404,6 @@ static int run(struct branch *branch)
 		code = set_variables(branch, branch->filling.release->manifest);
 	if (!code)
 		code = describe(branch, branch->filling.release->manifest);
-	if (!code && lineage_needs_previews(&branch->lineage))
-		code = features_require(branch->ctl, FEATURE_PREVIEWS,
-					"branch with --internal, --auth, --tls or --expire");
 	if (!code)
 		code = branch_volumes_place(branch->ctl, branch->inventory.snapshot,
 					    branch->filling.release->manifest, &branch->lineage);

@@ -4,8 +4,8 @@
  *
  * The int functions return 0, or an exit code after printing an error.
  *
- * It may use syntax/, core/, compose/, secrets/, values/, deploy/, copies/, attach/, volumes/ and
- * lib/. */
+ * It may use syntax/, core/, compose/, secrets/, values/, workload/, deploy/, copies/, attach/,
+ * volumes/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_REDEPLOY_H
 #define PLOYZ_PLOYZCTL_REDEPLOY_H
 

@@ -4,6 +4,9 @@
 
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/http-port.h"
+#include "lib/model/rules/mounts.h"
+
+#define REHEARSAL_VARIABLE "PLOYZ_REHEARSAL"
 
 /* --- the data */
 
@@ -106,7 +109,40 @@ void rehearsal_reduce(struct manifest *manifest)
 	}
 }
 
-/* During an overlap, the old code runs without its own migrations, which might restore a column. */
+/* A changed variable makes the deploy start a new container. */
+static void renew(struct service *service, const char *step)
+{
+	struct setting *variable = NULL;
+
+	if (settings_get(&service->env, REHEARSAL_VARIABLE))
+		return;
+	variable = array_add(service->env.items, service->env.count);
+	*variable = (struct setting){ .key = xstrdup(REHEARSAL_VARIABLE), .text = xstrdup(step) };
+}
+
+/* Production may need a new container, and so a migration, where one replica does not. */
+void rehearsal_follow_plan(struct manifest *manifest, const struct plan *plan)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < plan->n_slots; j++) {
+			const struct plan_slot *slot = &plan->slots[j];
+
+			if (streq(slot->service, manifest->services[i].name) &&
+			    (slot->action == SLOT_START || slot->action == SLOT_REPLACE))
+				renew(&manifest->services[i], "release");
+		}
+}
+
+static bool is_database(const struct manifest *manifest, const struct service *service)
+{
+	for (size_t i = 0; i < manifest->n_volumes; i++)
+		if (service_writes_exclusive(manifest, service, manifest->volumes[i].name))
+			return true;
+	return false;
+}
+
+/* During an overlap, the old code runs without its own migrations, which might restore a column.
+ * An unchanged service must work on the new schema too, so only a database keeps running. */
 void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
 {
 	for (size_t i = 0; i < manifest->n_services; i++) {
@@ -115,6 +151,8 @@ void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
 		codec_destroy(&pre_deploy_schema, steal(service->pre_deploy));
 		if (strv_contains(finished, service->name))
 			service->replicas = 0;
+		else if (!is_database(manifest, service))
+			renew(service, "old-code");
 	}
 }
 
@@ -151,6 +189,16 @@ bool rehearsal_blames_code(const struct deploy *record)
 	for (size_t i = 0; i < record->n_effects; i++)
 		has_run |= record->effects[i].kind == EFFECT_PRE_DEPLOY;
 	return has_run;
+}
+
+char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code)
+{
+	if (before && !status)
+		return xstrdup("it no longer answers GET /");
+	if (is_same_code && before && before < 400 && status >= 400)
+		return xasprintf("it answers GET / with status %lld instead of %lld",
+				 (long long)status, (long long)before);
+	return NULL;
 }
 
 enum rehearsal_result rehearsal_judge(const struct rehearsal *report)

@@ -3,7 +3,7 @@
 
 #include "lib/model/rules/expiry.h"
 #include "lib/model/rules/http-port.h"
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 #include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/attach/attach.h"
 #include "ployzctl/client/values/values.h"
@@ -29,7 +29,8 @@ struct rehearsing {
 	struct stage old, new;
 	struct pairs new_digests;
 	struct secret_copies *secrets;
-	bool is_submitted;   /* the branch may exist */
+	json_t *statuses;    /* service → the status of its page before the release */
+	bool has_secrets;    /* they are stored, so the branch may exist */
 	struct ns_view view; /* of the branch, after the last deploy that has committed */
 	char **finished;     /* its services that have run to an end */
 };
@@ -37,6 +38,7 @@ struct rehearsing {
 static void rehearsing_clear(struct rehearsing *r)
 {
 	strv_free(r->finished);
+	json_decref(r->statuses);
 	ns_view_clear(&r->view);
 	secret_copies_free(r->secrets);
 	pairs_free(&r->new_digests);
@@ -134,8 +136,8 @@ static void add_unstored(struct secrets *list, const struct secret_set *set)
 			&version);
 }
 
-/* Copies the versions of both revisions at once. The services of `both` share their settings with
- * the two manifests, which so get the numbers of the copies. */
+/* A copy may get another version number, which secret_copies_new() writes into the manifest. It
+ * gets the services of both revisions in one manifest, whose settings belong to the originals. */
 static int copy_secrets(struct rehearsing *r)
 {
 	const struct values *values = r->order->values;
@@ -144,7 +146,8 @@ static int copy_secrets(struct rehearsing *r)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(secrets_clear) struct secrets source = { 0 }, own = { 0 };
 	struct manifest both = { .ns = r->report->ns };
-	int code = secret_copies_remove(r->ctl, both.ns); /* of a command that was killed early */
+	/* A killed command may have left secrets. */
+	int code = secret_copies_remove(r->ctl, both.ns);
 
 	if (code)
 		return code;
@@ -207,7 +210,34 @@ static void find_finished(struct rehearsing *r, const struct head *head)
 	}
 }
 
-static void test_pages(struct rehearsing *r, const struct stage *stage, const struct head *head)
+/* Returns why the service fails, or NULL. The caller owns the result. */
+static char *test_service(struct rehearsing *r, const struct stage *stage,
+			  const struct page_test *test)
+{
+	const char *name = test->service->name;
+	const struct slot_state state =
+		workload_state(&r->view.workload, test->slot->machine, test->slot->instance);
+	const bool is_baseline = stage->result == &r->report->baseline;
+	int64_t status = 0;
+	char *fault = NULL;
+
+	if (state.last && state.last->recent_exits && !state.ready)
+		return xasprintf("it is %s: %s", state.label, state.reason ?: "it has exited");
+	if (!service_page_port(test->service))
+		return NULL;
+	fault = page_test(r->ctl, test, &status);
+	if (is_baseline)
+		json_object_set_new(r->statuses, name, json_integer(status));
+	else if (!fault)
+		fault = rehearsal_page_change(
+			json_integer_value(json_object_get(r->statuses, name)), status,
+			stage == &r->old);
+	if (!fault && status)
+		strv_push(&stage->result->pages, xstrdup(name));
+	return fault;
+}
+
+static void test_services(struct rehearsing *r, const struct stage *stage, const struct head *head)
 {
 	struct rehearsal_code *result = stage->result;
 	const uint64_t until_usec = boot_now_usec() + PAGES_USEC;
@@ -216,18 +246,15 @@ static void test_pages(struct rehearsing *r, const struct stage *stage, const st
 		const struct service *spec = &stage->original->services[i];
 		const struct head_service *service = head_service(head, spec->name);
 		_cleanup_free_ char *fault = NULL;
-		int64_t status = 0;
 
-		if (!service || !service->n_slots || !service_page_port(spec) ||
+		if (!service || !service->n_slots || spec->schedule ||
 		    strv_contains(r->finished, spec->name))
 			continue;
-		fault = page_test(r->ctl,
-				  &(struct page_test){ head->ns, spec, service->slots, until_usec },
-				  &status);
+		fault = test_service(
+			r, stage,
+			&(struct page_test){ head->ns, spec, service->slots, until_usec });
 		if (fault)
 			result->reason = xasprintf("service %s: %s", spec->name, fault);
-		else if (status)
-			strv_push(&result->pages, xstrdup(spec->name));
 	}
 	result->state = result->reason ? CODE_FAILS : CODE_WORKS;
 }
@@ -256,7 +283,7 @@ static const struct head *judge(struct rehearsing *r, const struct stage *stage,
 		return NULL;
 	}
 	find_finished(r, at->head);
-	test_pages(r, stage, at->head);
+	test_services(r, stage, at->head);
 	return at->head;
 }
 
@@ -285,9 +312,10 @@ static void run_baseline(struct rehearsing *r)
 	task.lineage = &r->lineage;
 	if (deploy_task_plan(&task) || deploy_task_measure(&task))
 		return;
-	r->is_submitted = true;
-	if (!secret_copies_store(r->secrets))
-		deploy_task_submit(&task);
+	if (secret_copies_store(r->secrets))
+		return;
+	r->has_secrets = true;
+	deploy_task_submit(&task);
 	head = judge(r, &r->old, &task);
 	if (head && head->lineage && r->lineage.n_volumes && !r->report->data_at)
 		r->report->data_at = xstrdup(head->lineage->at);
@@ -312,6 +340,7 @@ static void run_release(struct rehearsing *r)
 	const struct head *head = NULL;
 
 	task.pull = r->order->pull;
+	rehearsal_follow_plan(r->new.manifest, r->order->plan);
 	deploy_in_branch(r, &task);
 	head = judge(r, &r->new, &task);
 	if (task.record)
@@ -354,18 +383,23 @@ static void run_stages(struct rehearsing *r)
 		run_old_code(r);
 }
 
-/* A branch that leased has refused has no entry, and so only its secrets. */
+/* A command that has lost the name to another rehearsal must leave that one alone. */
 static int remove_branch(const struct rehearsing *r)
 {
 	_cleanup_(inventory_clear) struct inventory now = { 0 };
 	const int code = lookup_snapshot(r->ctl, &now);
+	const struct snapshot_head *at = code ? NULL : snapshot_head(now.snapshot, r->report->ns);
 
 	if (code)
 		return code;
-	terminal_line(stderr, "rehearsal: removing the copy");
-	if (!snapshot_head(now.snapshot, r->report->ns))
+	if (at && at->head->lineage && r->report->baseline.deploy &&
+	    streq(at->head->lineage->deploy, r->report->baseline.deploy)) {
+		terminal_line(stderr, "rehearsal: removing the copy");
+		return ns_rm_all(r->ctl, r->report->ns, NS_RM_REHEARSAL);
+	}
+	if (!at || (head_is_empty(at->head) && !at->head->open))
 		return secret_copies_remove(r->ctl, r->report->ns);
-	return ns_rm_all(r->ctl, r->report->ns, NS_RM_REHEARSAL);
+	return 0;
 }
 
 /* The results of the branch's deploys are progress, and none of the command's results. */
@@ -381,7 +415,7 @@ static int run_as_progress(struct rehearsing *r)
 	code = prepare(r);
 	if (!code)
 		run_stages(r);
-	if (r->is_submitted && (ctl->signalled || ctl->ended || remove_branch(r)))
+	if (r->has_secrets && (ctl->signalled || ctl->ended || remove_branch(r)))
 		terminal_line(stderr, "note: the cluster removes %s in a few minutes",
 			      r->report->ns);
 	stdout = results;
@@ -396,6 +430,7 @@ int rehearsal_run(struct ployzctl *ctl, struct rehearsal_order *order)
 	};
 	int code = 0;
 
+	r.statuses = json_object();
 	r.report->source = xstrdup(order->plan->ns);
 	r.report->ns = rehearsal_name(order->plan->ns);
 	code = run_as_progress(&r);

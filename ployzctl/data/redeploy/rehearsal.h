@@ -45,13 +45,19 @@ const struct inventory_item *rehearsal_choose_standbys(const struct inventory *i
 						       struct lineage *lineage);
 /* Leaves no snapshots, and one replica of each service with a page, which its routes show. */
 void rehearsal_reduce(struct manifest *manifest);
-/* Keeps the manifest from migrating: `finished` names its services that run to an end. */
+/* Makes the branch start a container of each service of which the source's plan starts one. */
+void rehearsal_follow_plan(struct manifest *manifest, const struct plan *plan);
+/* Keeps the manifest from migrating, and makes it start its other services again. `finished` names
+ * its services that run to an end. */
 void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished);
 /* Adds the times of the deploy's pre_deploy commands and of its services in `finished`. */
 void rehearsal_add_migrations(struct rehearsal *report, const struct deploy *record,
 			      char *const *finished);
 /* Whether a deploy that has not committed shows a fault of its code. `record` may be NULL. */
 bool rehearsal_blames_code(const struct deploy *record);
+/* Compares the status of a page with that before the release; 0 is no answer. Returns the fault,
+ * which the caller owns, or NULL. */
+char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code);
 enum rehearsal_result rehearsal_judge(const struct rehearsal *report);
 
 /* --- rehearsal-report.c */

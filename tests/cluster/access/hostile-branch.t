@@ -119,7 +119,7 @@ ok 'its policy permits privileges' ployzctl ns policy closed privileged=yes host
 for key in 'privileged: true' 'cap_add: [NET_ADMIN]' 'mounts: [{bind: /run, target: /host, readonly: true}]'; do
 	site "$key"
 	run ployzctl deploy -f "$work/site.yaml" --namespace closed
-	like "$code $err" '^2 .*cannot isolate namespace closed' "refused: \`$key\` in an internal branch (safeguards)"
+	like "$code $err" '^6 .*cannot isolate namespace closed' "refused: \`$key\` in an internal branch (safeguards)"
 done
 
 fault kill m1

@@ -12,7 +12,7 @@ x-base: &base {image: "ployz-hello:1", stop_grace_period: 1s, restart: always}
 services:
   on_docker: {<<: *base, scale: 2, x-machines: [m1], networks: [default, back]}
   on_podman: {<<: *base, scale: 2, x-machines: [m2], networks: [default, back]}
-  mail: {<<: *base, hostname: mail, domainname: site.test}
+  mail: {<<: *base, hostname: post, domainname: site.test}
   db: {<<: *base, volumes: ["data:/data"]}
 volumes: {data: {}}
 END
@@ -48,6 +48,7 @@ for each in docker podman; do
 		same "$from" "$name" db
 	done
 	same "$from" "$(own live/mail hostname)" mail
+	same "$from" post mail
 	text=$(own "$from" sh -c 'echo "# mine" >>/etc/resolv.conf && cat /etc/resolv.conf' | xargs)
 	like "$text" 'search live.ployz.internal corp.test .*timeout:3.* # mine$' "$each: resolv.conf has the machine's settings, and is writable"
 done

@@ -89,6 +89,12 @@ rehearse deploy --yes
 like "$printed" '^6 .*breaks the old code.*old code +fails on the new schema: .*500' 'a release that breaks the old code stops, despite --yes'
 is_unchanged
 
+release b 'exit 3'
+sed -i 's/RELEASE: "exit 3"/RELEASE: "sleep 2; [ $$PASSWORD = second-password ] \&\& echo >\/data\/b"/; s/ports:/scale: 2\n    &/' compose.yaml
+echo PASSWORD=second-password >.env
+rehearse plan
+like "$printed" '^6 .*of app: failed' 'a migration that only a further replica causes is rehearsed too'
+
 ok 'a standby is made' ployzctl volume standby app/data --yes
 ployzctl exec app/web -- sh -c 'echo >/data/late' </dev/null
 ok 'a key has only the scope of the source' ployzctl operator add own --namespaces app --file "$work/own.conf"
@@ -149,8 +155,16 @@ isnt "$(date_of pr)" "$date" '  which moves the date'
 run ployzctl ns rm pr --volumes --expired --yes
 like "$code $err" '^6 .*has not expired' 'it is not removed early'
 ok 'it is removed with its volumes' within 150 is_gone pr
-ok 'its name is used again' ployzctl branch app pr --yes
-is "$(date_of pr)" null '  without a date'
+release b 'exit 1'
+sed -i '/ports:/d' compose.yaml
+run ployzctl deploy --namespace pr
+like "$code $err" '^warning: branch pr has been removed' 'a deploy to its name warns, and fails'
+sed -i 's/exit 1/true/g' compose.yaml
+ok 'the next one succeeds' ployzctl deploy --namespace pr
+is "$(ployzctl --json ns show pr | jq .lineage)" null '  and makes no branch'
+ok 'another preview is made and removed' sh -c 'ployzctl branch app old --expire 1h --yes && ployzctl ns rm old --volumes --yes'
+ok 'a volume is imported under its name' ployzctl volume import old/data -f "$work/app" --on m1
+is "$(ployzctl --json ns show old | jq .lineage)" null '  and has no date'
 
 ok 'the cluster removes the rehearsal of the killed client' within 240 has_none || diag "$(leftovers)"
 is_unchanged

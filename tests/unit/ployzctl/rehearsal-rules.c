@@ -150,11 +150,37 @@ static void test_report(void)
 	   "the report");
 }
 
+static void test_pages(void)
+{
+	static const struct {
+		int64_t before, status;
+		bool fails_as_new, fails_as_old;
+	} pages[] = {
+		{ 200, 200, false, false }, { 200, 0, true, true },	{ 0, 0, false, false },
+		{ 399, 400, false, true },  { 400, 404, false, false }, { 200, 399, false, false },
+		{ 0, 404, false, false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(pages); i++) {
+		_cleanup_free_ char *new =
+			rehearsal_page_change(pages[i].before, pages[i].status, false);
+		_cleanup_free_ char *old =
+			rehearsal_page_change(pages[i].before, pages[i].status, true);
+
+		is_int(new != NULL, pages[i].fails_as_new, "the page of the new code");
+		is_int(old != NULL, pages[i].fails_as_old, "  and that of the old code");
+	}
+}
+
 static void test_manifests(void)
 {
+	struct plan_slot slots[] = { { .service = "db", .action = SLOT_KEEP },
+				     { .service = "db", .action = SLOT_START },
+				     { .service = "db", .action = SLOT_REPLACE } };
 	_cleanup_(manifest_freep) struct manifest *manifest = parsed(
 		&manifest_schema,
 		"{'namespace':'shop','volumes':{'a':{'snapshot':'before-deploy'}},'services':{"
+		"'db':{'image':'a','mounts':[{'volume':'a','target':'/a'}]},"
 		"'peer':{'image':'a','replicas':3},'seed':{'image':'a','once':true},'web':{'image':"
 		"'a','replicas':3,'pre_deploy':{'command':['migrate']},'ports':{'p':{'port':80}},"
 		"'routes':[{'http':{'port':'p'}}]}}}");
@@ -167,6 +193,13 @@ static void test_manifests(void)
 	ok(!manifest_service(manifest, "web")->pre_deploy &&
 		   !manifest_service(manifest, "seed")->replicas,
 	   "the old code runs no migration");
+	ok(manifest_service(manifest, "peer")->env.count &&
+		   !manifest_service(manifest, "db")->env.count,
+	   "every service but the database starts again");
+	rehearsal_follow_plan(manifest, &(struct plan){ .slots = slots, .n_slots = 1 });
+	ok(!manifest_service(manifest, "db")->env.count, "what production keeps is kept");
+	rehearsal_follow_plan(manifest, &(struct plan){ .slots = slots, .n_slots = 3 });
+	is_int(manifest_service(manifest, "db")->env.count, 1, "what it starts is started");
 }
 
 int main(void)
@@ -175,6 +208,7 @@ int main(void)
 	test_results();
 	test_blame();
 	test_report();
+	test_pages();
 	test_manifests();
 	return tap_done();
 }

@@ -1,5 +1,5 @@
 /* Converts between the names of a rehearsal and of its source (pure). */
-#include "lib/model/rules/rehearsal-name.h"
+#include "lib/model/cluster/rehearsal-name.h"
 
 #include <string.h>
 
