@@ -120,16 +120,18 @@ static void test_verbs(void)
 		   "%s is listed once, with a summary and a function", verbs[i].name);
 }
 
-/* A verb that only reads has nothing to confirm, record or try. */
+/* A verb that only reads has nothing to confirm, record or try. With --rehearse, it runs as one
+ * that writes. */
 static void test_effects(void)
 {
 	for (const struct verb *verb = verbs; verb < verbs + n_verbs; verb++) {
 		const struct config_row *row = verb->options ? verb->options->rows : NULL;
+		const bool reads = verb->effect == VERB_READS && !arguments_has(verb, "rehearse");
 		bool agrees = verb->effect != 0;
 
 		for (; row && row->key; row++)
 			if (arguments_is_shared(row) && !streq(row->key, "verbose"))
-				agrees &= verb->effect != VERB_READS;
+				agrees &= !reads;
 		ok(agrees, "the effect of %s is stated, and agrees with its options", verb->name);
 	}
 }
