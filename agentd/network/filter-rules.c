@@ -10,6 +10,7 @@
  * Both tables look up the source address in a hash table and jump to the chain of its namespace, so
  * the cost does not grow with the number of namespaces. */
 #include "agentd/network/network.h"
+#include "agentd/network/elements.h"
 #include "lib/base/address.h"
 
 #include <arpa/inet.h>
@@ -58,38 +59,6 @@ static const struct reach *reach_of(const struct filter_model *model, const char
 	return NULL;
 }
 
-/* --- sets: elements are collected first, because nft rejects an empty list */
-
-struct elements {
-	struct strbuf text;
-	unsigned count;
-};
-
-static void _printf_(2, 3) element(struct elements *elements, const char *format, ...)
-{
-	_cleanup_free_ char *text = NULL;
-	va_list args;
-
-	va_start(args, format);
-	text = xvasprintf(format, args);
-	va_end(args);
-	strbuf_printf(&elements->text, "%s%s", elements->count++ ? ", " : "", text);
-}
-
-/* Writes a set or map, and clears `elements`. When the size is declared, the kernel chooses a
- * fixed-size hash table, which is faster than a resizable one. */
-static void put_set(struct strbuf *rules, const char *kind, const char *name, const char *type,
-		    struct elements *elements)
-{
-	strbuf_printf(rules, "\t%s %s {\n\t\ttype %s\n", kind, name, type);
-	if (elements->count)
-		strbuf_printf(rules, "\t\tsize %u\n\t\telements = { %s }\n", elements->count,
-			      elements->text.text);
-	strbuf_puts(rules, "\t}\n");
-	strbuf_clear(&elements->text);
-	elements->count = 0;
-}
-
 /* --- connections between namespaces */
 
 struct target {
@@ -130,7 +99,7 @@ static void put_reachable(const struct filter_model *model, const struct targets
 		const struct target *target = &targets->items[i];
 
 		if (permits(model, target->reach, target->container->ns, from))
-			element(elements, "%s", target->container->address);
+			elements_add(elements, "%s", target->container->address);
 	}
 }
 
@@ -145,7 +114,7 @@ static bool put_namespace(const struct filter_model *model, const struct targets
 	put_reachable(model, targets, ns, &elements);
 	if (!elements.count)
 		return false;
-	put_set(rules, "set", set, "ipv4_addr", &elements);
+	elements_write(rules, "set", set, "ipv4_addr", &elements);
 	strbuf_printf(
 		rules,
 		"\tchain from-%s {\n\t\tip daddr @%s accept\n\t\tgoto refuse-namespace\n\t}\n", ns,
@@ -167,9 +136,9 @@ static void put_namespaces(const struct filter_model *model, struct strbuf *rule
 		    put_namespace(model, &targets, from->ns, rules))
 			map_put(&chains, from->ns, &targets);
 		if (map_get(&chains, from->ns))
-			element(&sources, "%s : goto from-%s", from->address, from->ns);
+			elements_add(&sources, "%s : goto from-%s", from->address, from->ns);
 	}
-	put_set(rules, "map", "sources", "ipv4_addr : verdict", &sources);
+	elements_write(rules, "map", "sources", "ipv4_addr : verdict", &sources);
 }
 
 /* Checks the connections to the containers of unconfirmed machines before they leave this
@@ -180,10 +149,10 @@ static void put_guard(const struct filter_model *model, struct strbuf *rules)
 
 	for (size_t i = 0; i < model->n_containers; i++)
 		if (model->containers[i].guarded)
-			element(&guarded, "%s", model->containers[i].address);
+			elements_add(&guarded, "%s", model->containers[i].address);
 	if (!guarded.count)
 		return;
-	put_set(rules, "set", "guarded", "ipv4_addr", &guarded);
+	elements_write(rules, "set", "guarded", "ipv4_addr", &guarded);
 	strbuf_printf(rules,
 		      "\tchain guard {\n"
 		      "\t\ttype filter hook forward priority -6; policy accept;\n"
@@ -204,9 +173,9 @@ static void put_ports(const struct filter_model *model, struct strbuf *rules)
 	struct elements elements = { 0 };
 
 	for (size_t i = 0; i < model->n_ports; i++)
-		element(&elements, "%s . %d", protocol_name(model->ports[i].udp),
-			(int)model->ports[i].port);
-	put_set(rules, "set", "ports", "inet_proto . inet_service", &elements);
+		elements_add(&elements, "%s . %d", protocol_name(model->ports[i].udp),
+			     (int)model->ports[i].port);
+	elements_write(rules, "set", "ports", "inet_proto . inet_service", &elements);
 }
 
 /* The engine's proxy accepts a connection to a published port on the host and opens a second
@@ -226,16 +195,18 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 			if (!permits(model, reach, publish->ns, from->ns))
 				continue;
 			if (publish->address)
-				element(&at, "%s . %s . %s . %d", from->address, publish->address,
-					protocol_name(publish->udp), (int)publish->port);
+				elements_add(&at, "%s . %s . %s . %d", from->address,
+					     publish->address, protocol_name(publish->udp),
+					     (int)publish->port);
 			else
-				element(&anywhere, "%s . %s . %d", from->address,
-					protocol_name(publish->udp), (int)publish->port);
+				elements_add(&anywhere, "%s . %s . %d", from->address,
+					     protocol_name(publish->udp), (int)publish->port);
 		}
 	}
-	put_set(rules, "set", "published", "ipv4_addr . inet_proto . inet_service", &anywhere);
-	put_set(rules, "set", "published-at", "ipv4_addr . ipv4_addr . inet_proto . inet_service",
-		&at);
+	elements_write(rules, "set", "published", "ipv4_addr . inet_proto . inet_service",
+		       &anywhere);
+	elements_write(rules, "set", "published-at",
+		       "ipv4_addr . ipv4_addr . inet_proto . inet_service", &at);
 }
 
 /* Other machines may connect to every published port, because their operators and gateways use
@@ -251,9 +222,9 @@ static void put_open_ports(const struct filter_model *model, struct strbuf *rule
 			xasprintf("%s . %d", protocol_name(publish->udp), (int)publish->port);
 
 		if (!map_put(&seen, port, &seen))
-			element(&elements, "%s", port);
+			elements_add(&elements, "%s", port);
 	}
-	put_set(rules, "set", "open-ports", "inet_proto . inet_service", &elements);
+	elements_write(rules, "set", "open-ports", "inet_proto . inet_service", &elements);
 }
 
 /* --- refusals */
@@ -265,8 +236,8 @@ static void put_if_replaced(struct strbuf *rules)
 {
 	struct elements all = { 0 };
 
-	element(&all, "0 : return");
-	put_set(rules, "map", "current", "mark : verdict", &all);
+	elements_add(&all, "0 : return");
+	elements_write(rules, "map", "current", "mark : verdict", &all);
 	strbuf_puts(rules,
 		    "\tchain if-replaced {\n\t\tmeta mark & 0 vmap @current\n\t\tdrop\n\t}\n");
 }
@@ -302,11 +273,11 @@ static void put_neighbours(const struct filter_model *model, struct strbuf *rule
 
 		if (!from->local || map_put(&seen, from->ns, &seen))
 			continue;
-		element(&elements, "%s", model->address);
+		elements_add(&elements, "%s", model->address);
 		for (size_t j = i; j < model->n_containers; j++)
 			if (model->containers[j].local && streq(model->containers[j].ns, from->ns))
-				element(&elements, "%s", model->containers[j].address);
-		put_set(rules, "set", set, "ipv4_addr", &elements);
+				elements_add(&elements, "%s", model->containers[j].address);
+		elements_write(rules, "set", set, "ipv4_addr", &elements);
 		strbuf_printf(rules,
 			      "\tchain from-%s {\n\t\tip daddr @%s accept\n\t\tgoto other\n\t}\n",
 			      from->ns, set);
@@ -333,9 +304,9 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 
 		if (!container->local)
 			continue;
-		element(&addresses, "%s . %s : goto from-%s", mac, container->address,
-			container->ns);
-		element(&address_keys, "%s . %s", mac, container->address);
+		elements_add(&addresses, "%s . %s : goto from-%s", mac, container->address,
+			     container->ns);
+		elements_add(&address_keys, "%s . %s", mac, container->address);
 	}
 	for (size_t i = 0; i < model->n_links; i++) {
 		const struct filter_link *link = &model->links[i];
@@ -345,16 +316,18 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 
 		if (!container)
 			continue;
-		element(&links, "%d . %s . %s : goto from-%s", link->index, mac, link->address,
-			container->ns);
-		element(&link_keys, "%d . %s . %s", link->index, mac, link->address);
-		element(&indexes, "%d", link->index);
+		elements_add(&links, "%d . %s . %s : goto from-%s", link->index, mac, link->address,
+			     container->ns);
+		elements_add(&link_keys, "%d . %s . %s", link->index, mac, link->address);
+		elements_add(&indexes, "%d", link->index);
 	}
-	put_set(rules, "map", "addresses", "ether_addr . ipv4_addr : verdict", &addresses);
-	put_set(rules, "map", "links", "iface_index . ether_addr . ipv4_addr : verdict", &links);
-	put_set(rules, "set", "address-keys", "ether_addr . ipv4_addr", &address_keys);
-	put_set(rules, "set", "link-keys", "iface_index . ether_addr . ipv4_addr", &link_keys);
-	put_set(rules, "set", "indexes", "iface_index", &indexes);
+	elements_write(rules, "map", "addresses", "ether_addr . ipv4_addr : verdict", &addresses);
+	elements_write(rules, "map", "links", "iface_index . ether_addr . ipv4_addr : verdict",
+		       &links);
+	elements_write(rules, "set", "address-keys", "ether_addr . ipv4_addr", &address_keys);
+	elements_write(rules, "set", "link-keys", "iface_index . ether_addr . ipv4_addr",
+		       &link_keys);
+	elements_write(rules, "set", "indexes", "iface_index", &indexes);
 }
 
 /* Writes the bridge table. Broadcast and multicast would reach other namespaces, so a packet for an
@@ -443,82 +416,6 @@ static void put_addresses_kept(const struct filter_model *model, const char *net
 		strbuf_printf(rules, "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n",
 			      model->mesh, network);
 	strbuf_puts(rules, "\t}\n");
-}
-
-/* Refuses the connections of internal containers that would leave the cluster. They may still
- * answer through a published port. */
-static void put_internal(const struct filter_model *model, struct strbuf *rules)
-{
-	struct elements internal = { 0 };
-
-	for (char *const *address = model->internal; address && *address; address++)
-		element(&internal, "%s", *address);
-	if (!internal.count)
-		return;
-	put_set(rules, "set", "internal", "ipv4_addr", &internal);
-	strbuf_printf(rules,
-		      "\tchain outside {\n"
-		      "\t\ttype filter hook forward priority -7; policy accept;\n"
-		      "\t\tip saddr != @internal accept\n"
-		      "\t\toifname { \"%s\", \"%s\" } accept\n"
-		      "\t\tct direction reply accept\n"
-		      "\t\tiifname \"%s\" reject with icmp type net-unreachable\n"
-		      "\t}\n",
-		      model->bridge, model->mesh ? model->mesh : "lo", model->bridge);
-}
-
-/* Writes the set of an internal branch, and adds its rule and its local containers. */
-static void put_enclosure(const struct filter_model *model, const char *ns, struct elements *local,
-			  struct strbuf *accepted, struct strbuf *rules)
-{
-	_cleanup_free_ char *set = xasprintf("in-%s", ns);
-	struct elements all = { 0 };
-	bool is_here = false;
-
-	for (size_t i = 0; i < model->n_containers; i++)
-		is_here |= model->containers[i].local && streq(model->containers[i].ns, ns);
-	for (size_t i = 0; is_here && i < model->n_containers; i++) {
-		const struct filter_container *container = &model->containers[i];
-
-		if (!streq(container->ns, ns))
-			continue;
-		element(&all, "%s", container->address);
-		if (container->local)
-			element(local, "%s", container->address);
-	}
-	if (!is_here)
-		return;
-	put_set(rules, "set", set, "ipv4_addr", &all);
-	strbuf_printf(accepted, "\t\tip saddr @%s ip daddr @%s accept\n", set, set);
-}
-
-/* The containers of an internal branch may answer, connect to each other, and ask this machine's
- * resolver. The hook precedes the engine's translation of published ports. A packet for an unknown
- * container is dropped, so that it is sent again when the tables have that container. */
-static void put_enclosed(const struct filter_model *model, struct strbuf *rules)
-{
-	_cleanup_(strbuf_clear) struct strbuf accepted = STRBUF_INIT;
-	struct elements local = { 0 };
-
-	for (char *const *ns = model->enclosed; ns && *ns; ns++)
-		put_enclosure(model, *ns, &local, &accepted, rules);
-	if (!local.count)
-		return;
-	put_set(rules, "set", "enclosed", "ipv4_addr", &local);
-	strbuf_printf(rules,
-		      "\tchain enclosure {\n"
-		      "\t\tct direction reply accept\n"
-		      "%s"
-		      "\t\tip daddr %s meta l4proto { 6, 17 } th dport 53 accept\n"
-		      "\t\tip daddr %s ip daddr & 0.0.0.255 != 0.0.0.1 drop\n"
-		      "\t\tmeta l4proto tcp reject with tcp reset\n"
-		      "\t\treject with icmp type net-unreachable\n"
-		      "\t}\n"
-		      "\tchain enclosures {\n"
-		      "\t\ttype filter hook prerouting priority -155; policy accept;\n"
-		      "\t\tiifname \"%s\" ip saddr @enclosed goto enclosure\n"
-		      "\t}\n",
-		      accepted.text, model->address, model->pool, model->bridge);
 }
 
 /* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on
@@ -679,8 +576,7 @@ char *filter_rules(const struct filter_model *model)
 		if (i == 1 && !model->off)
 			put_inet(model, network, &rules);
 		if (i == 1) {
-			put_internal(model, &rules);
-			put_enclosed(model, &rules);
+			filter_outside_rules(model, &rules);
 			put_addresses_kept(model, network, &rules);
 		}
 		strbuf_puts(&rules, "}\n");

@@ -87,6 +87,10 @@ bool filter_permits(const struct reach *reach, bool open, const char *ns, const 
 #define FILTER_MACHINE "machine"
 #define FILTER_NAMESPACE "namespace"
 
+/* --- filter-outside.c (pure) */
+/* Appends its chains to the inet table. */
+void filter_outside_rules(const struct filter_model *model, struct strbuf *rules);
+
 /* --- filter-view.c (pure): the filter's view of the log */
 struct filter_entry { /* the last entry of one subject */
 	char *ns;

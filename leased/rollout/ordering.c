@@ -76,7 +76,7 @@ static void add_waiting_workers(const struct rollout *r, struct run *run)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (candidate_signals_first(c) && !map_get(&needed, c->service->name))
+		if (c->service && candidate_signals_first(c) && !map_get(&needed, c->service->name))
 			map_put(&run->waiters, c->service->name, run);
 	}
 }

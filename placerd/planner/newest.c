@@ -64,7 +64,7 @@ const char *newest_in_use(const struct placing *placing)
 	const struct plan_input *input = placing->planning->input;
 	const char *name = placing->service->image;
 
-	if (placing->before && streq(placing->before->image, name))
+	if (placing->head && placing->before && streq(placing->before->image, name))
 		return placing->head->digest;
 	for (size_t i = 0; input->before && input->head && i < input->before->n_services; i++) {
 		const struct service *other = &input->before->services[i];

@@ -107,7 +107,7 @@ like "$(derived_keys new)" compose_networks '  and the name stays'
 
 echo ann:sesame >"$work/passwords"
 safeguards() {
-	new --json ns show pr | jq -c '[.lineage.internal, .routes[0].auth.secret, .lineage.expires > $date]' --arg date "$1"
+	new --json ns show pr | jq -c '[.lineage.internal, .routes[0].options.auth.secret, .lineage.expires > $date]' --arg date "$1"
 }
 ok 'this tree makes a preview' new branch shop pr --host shop.test=pr.test --internal --auth "$work/passwords" --expire 1d --yes
 date=$(new --json ns show pr | jq -r .lineage.expires)

@@ -121,7 +121,7 @@ static void devices_free(void *at)
 }
 
 #define DEVICE_LIST                                                            \
-	.type = "list of strings",                                             \
+	.type = "list of string",                                              \
 	.json_schema = "{\"type\":\"array\",\"items\":{\"type\":\"string\"}}", \
 	.decode = devices_decode
 static const struct codec_custom paths_custom = { DEVICE_LIST, .encode = paths_encode,

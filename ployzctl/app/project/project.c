@@ -547,6 +547,14 @@ static int refuse_files(const struct project *project)
 			      streq(file, "-") ? "stdin" : file);
 }
 
+/* If the cluster does not answer, nothing is known. */
+static bool has_services(struct project *project)
+{
+	const struct head *head = name_valid(project->compose.ns) ? get_head(project) : NULL;
+
+	return project->head_code || (head && head->n_services);
+}
+
 int project_read(struct project *project, const struct compose_options *options)
 {
 	char *no_variables[] = { NULL };
@@ -573,6 +581,11 @@ int project_read(struct project *project, const struct compose_options *options)
 	if (c->project)
 		translate_project(c);
 	project->manifest = translate_finish(c);
+	if (!project->manifest && options->keeps_variables && c->ns && !has_services(project))
+		terminal_line(stderr,
+			      "warning: namespace %s does not exist or has expired, so it has no "
+			      "variables to keep",
+			      c->ns);
 	if (!project->manifest)
 		return refuse_files(project);
 	if (c->ns && c->remarks.count && !project->offline && brief_is_wanted(project->ctl))

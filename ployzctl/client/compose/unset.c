@@ -93,9 +93,9 @@ static int by_text(const void *a, const void *b)
 static void record_names(struct compose *c)
 {
 	struct node *names = node_new(c->origin, NODE_LIST);
-	const struct manifest *committed = c->usage.kept->count || c->usage.kept_entries->count
-						   ? c->get_committed(c->userdata)
-						   : NULL;
+	const bool keeps = c->usage.kept->count || c->usage.kept_entries->count;
+	const struct manifest *committed =
+		keeps && c->get_committed ? c->get_committed(c->userdata) : NULL;
 
 	NODE_EACH (name, c->usage.valued)
 		node_add(names, node_string(name, name->text));

@@ -98,7 +98,8 @@ void secret_warn_unused(const struct manifest *manifest, const char *name)
 						 ? xasprintf(SECRET_OF_PROJECT "%s",
 							     at->secret + strlen(SECRET_OF_BRANCH))
 						 : xstrdup(at->secret));
-	if (strv_contains(used, name) || registry_host(name) || streq(name, SECRET_BRANCH_ENV))
+	if (strv_contains(used, name) || registry_host(name) || streq(name, SECRET_BRANCH_ENV) ||
+	    streq(name, SECRET_BRANCH_AUTH))
 		return;
 	if (strv_contains(used, meant)) {
 		terminal_line(stderr,

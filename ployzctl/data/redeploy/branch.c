@@ -449,7 +449,7 @@ static int read_passwords(const char *path, char **ret)
 
 	if (r < 0)
 		return session_refuse(FAILURE_INVALID, "name a file with lines USER:PASSWORD",
-				      "cannot read the file of --auth: %s", strerror(-r));
+				      "cannot use --auth %s: %s", path, strerror(-r));
 	if (passwords_read(*ret, size, "", &digests, &failure) < 0)
 		return session_refuse(FAILURE_INVALID, failure.hint, "cannot use --auth %s: %s",
 				      path, failure.message);

@@ -120,17 +120,38 @@ static void renew(struct service *service, const char *step)
 	*variable = (struct setting){ .key = xstrdup(REHEARSAL_VARIABLE), .text = xstrdup(step) };
 }
 
-/* Production may need a new container, and so a migration, where one replica does not. */
-void rehearsal_follow_plan(struct manifest *manifest, const struct plan *plan)
+static bool plan_starts(const struct plan *plan, const char *service)
 {
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (size_t j = 0; j < plan->n_slots; j++) {
-			const struct plan_slot *slot = &plan->slots[j];
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].service, service) &&
+		    (plan->slots[i].action == SLOT_START || plan->slots[i].action == SLOT_REPLACE))
+			return true;
+	return false;
+}
 
-			if (streq(slot->service, manifest->services[i].name) &&
-			    (slot->action == SLOT_START || slot->action == SLOT_REPLACE))
-				renew(&manifest->services[i], "release");
-		}
+static bool has_other_command(const struct service *service, const struct service *before)
+{
+	_cleanup_json_ json_t *is = NULL, *was = NULL;
+
+	if (!service->pre_deploy || !before || !before->pre_deploy)
+		return service->pre_deploy;
+	is = json_strv(service->pre_deploy->command);
+	was = json_strv(before->pre_deploy->command);
+	return !json_equal(is, was);
+}
+
+/* Production may need a new container, and so a migration, where one replica does not. A changed
+ * command alone runs there only with a later release. */
+void rehearsal_follow_plan(struct manifest *manifest, const struct manifest *old,
+			   const struct plan *plan)
+{
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		struct service *service = &manifest->services[i];
+
+		if (has_other_command(service, manifest_service(old, service->name)) ||
+		    plan_starts(plan, service->name))
+			renew(service, "release");
+	}
 }
 
 static bool is_database(const struct manifest *manifest, const struct service *service)
@@ -193,9 +214,12 @@ bool rehearsal_blames_code(const struct deploy *record)
 
 char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code)
 {
+	/* A release may add a login. */
+	const bool is_meant = !is_same_code && (status == 401 || status == 403);
+
 	if (before && !status)
 		return xstrdup("it no longer answers GET /");
-	if (is_same_code && before && before < 400 && status >= 400)
+	if (!is_meant && before && before < 400 && status >= 400)
 		return xasprintf("it answers GET / with status %lld instead of %lld",
 				 (long long)status, (long long)before);
 	return NULL;

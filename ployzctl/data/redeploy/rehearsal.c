@@ -56,9 +56,7 @@ static int check_name(const struct rehearsing *r)
 {
 	const char *ns = r->report->ns;
 	const struct snapshot_head *at = snapshot_head(r->inventory.snapshot, ns);
-	_cleanup_free_ char *hint = xasprintf(
-		"wait for its end; if its command was killed, run `ployzctl ns rm %s --volumes`",
-		ns);
+	_cleanup_free_ char *hint = NULL;
 
 	if (!name_valid(ns))
 		return session_refuse(FAILURE_INVALID, "deploy without --rehearse",
@@ -70,6 +68,12 @@ static int check_name(const struct rehearsing *r)
 		return session_refuse(FAILURE_INVALID, "give that namespace another name",
 				      "cannot rehearse namespace %s: namespace %s exists",
 				      r->report->source, ns);
+	if (at->head->open)
+		hint = lease_next_step(at->head->open->verb, at->head->open->deploy);
+	else
+		hint = xasprintf("wait for its end; if its command has ended, run `ployzctl ns rm "
+				 "%s --volumes`",
+				 ns);
 	return session_refuse(FAILURE_LEASE_HELD, hint,
 			      "cannot rehearse namespace %s: another rehearsal has not ended",
 			      r->report->source);
@@ -340,7 +344,7 @@ static void run_release(struct rehearsing *r)
 	const struct head *head = NULL;
 
 	task.pull = r->order->pull;
-	rehearsal_follow_plan(r->new.manifest, r->order->plan);
+	rehearsal_follow_plan(r->new.manifest, r->old.manifest, r->order->plan);
 	deploy_in_branch(r, &task);
 	head = judge(r, &r->new, &task);
 	if (task.record)
@@ -416,8 +420,10 @@ static int run_as_progress(struct rehearsing *r)
 	if (!code)
 		run_stages(r);
 	if (r->has_secrets && (ctl->signalled || ctl->ended || remove_branch(r)))
-		terminal_line(stderr, "note: the cluster removes %s in a few minutes",
-			      r->report->ns);
+		terminal_line(stderr,
+			      "note: the rehearsal has not changed %s; the cluster removes its "
+			      "copy in a few minutes",
+			      r->report->source);
 	stdout = results;
 	ctl->options.json = json;
 	return code;

@@ -45,8 +45,10 @@ const struct inventory_item *rehearsal_choose_standbys(const struct inventory *i
 						       struct lineage *lineage);
 /* Leaves no snapshots, and one replica of each service with a page, which its routes show. */
 void rehearsal_reduce(struct manifest *manifest);
-/* Makes the branch start a container of each service of which the source's plan starts one. */
-void rehearsal_follow_plan(struct manifest *manifest, const struct plan *plan);
+/* Makes the branch start a container of each service that the source's plan starts, or whose
+ * pre_deploy command differs from that in `old`. */
+void rehearsal_follow_plan(struct manifest *manifest, const struct manifest *old,
+			   const struct plan *plan);
 /* Keeps the manifest from migrating, and makes it start its other services again. `finished` names
  * its services that run to an end. */
 void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished);

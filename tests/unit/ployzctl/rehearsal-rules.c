@@ -157,8 +157,8 @@ static void test_pages(void)
 		bool fails_as_new, fails_as_old;
 	} pages[] = {
 		{ 200, 200, false, false }, { 200, 0, true, true },	{ 0, 0, false, false },
-		{ 399, 400, false, true },  { 400, 404, false, false }, { 200, 399, false, false },
-		{ 0, 404, false, false },
+		{ 399, 400, true, true },   { 200, 401, false, true },	{ 200, 403, false, true },
+		{ 400, 404, false, false }, { 200, 399, false, false }, { 0, 404, false, false },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(pages); i++) {
@@ -174,6 +174,9 @@ static void test_pages(void)
 
 static void test_manifests(void)
 {
+	_cleanup_(manifest_freep) struct manifest *changed =
+		parsed(&manifest_schema, "{'namespace':'shop','services':{'web':{'image':'a','pre_"
+					 "deploy':{'command':['new']}}}}");
 	struct plan_slot slots[] = { { .service = "db", .action = SLOT_KEEP },
 				     { .service = "db", .action = SLOT_START },
 				     { .service = "db", .action = SLOT_REPLACE } };
@@ -185,6 +188,10 @@ static void test_manifests(void)
 		"'a','replicas':3,'pre_deploy':{'command':['migrate']},'ports':{'p':{'port':80}},"
 		"'routes':[{'http':{'port':'p'}}]}}}");
 
+	rehearsal_follow_plan(changed, manifest, &(struct plan){ 0 });
+	is_int(changed->services->env.count, 1, "a changed migration is run");
+	rehearsal_follow_plan(manifest, manifest, &(struct plan){ 0 });
+	is_int(manifest_service(manifest, "web")->env.count, 0, "an unchanged one is not");
 	rehearsal_reduce(manifest);
 	rehearsal_drop_migrations(manifest, (char *[]){ "seed", NULL });
 	is_int(manifest_service(manifest, "web")->replicas, 1, "a site has one replica");
@@ -196,9 +203,9 @@ static void test_manifests(void)
 	ok(manifest_service(manifest, "peer")->env.count &&
 		   !manifest_service(manifest, "db")->env.count,
 	   "every service but the database starts again");
-	rehearsal_follow_plan(manifest, &(struct plan){ .slots = slots, .n_slots = 1 });
+	rehearsal_follow_plan(manifest, manifest, &(struct plan){ .slots = slots, .n_slots = 1 });
 	ok(!manifest_service(manifest, "db")->env.count, "what production keeps is kept");
-	rehearsal_follow_plan(manifest, &(struct plan){ .slots = slots, .n_slots = 3 });
+	rehearsal_follow_plan(manifest, manifest, &(struct plan){ .slots = slots, .n_slots = 3 });
 	is_int(manifest_service(manifest, "db")->env.count, 1, "what it starts is started");
 }
 
