@@ -70,7 +70,7 @@ page() {
 
 for engine in docker podman; do
 	use $engine
-	far_bridge=$(address_of closed "$([ $engine = docker ] && echo podman || echo docker)" | sed 's/[0-9]*$/1/')
+	far_bridge=$(address_of closed "$([ "$engine" = docker ] && echo podman || echo docker)" | sed 's/[0-9]*$/1/')
 	for peer in docker podman; do
 		ok "it reaches its own service $peer" within 30 connects closed $peer 8080
 		is_refused "a namespace with \`reachable_from: all\` at $peer" "$(address_of public $peer)" 8080

@@ -121,7 +121,7 @@ like "$(cat "$work/killed.log")" 'volume app/data' '  with the live volume, beca
 run ployzctl --context "$work/other.conf" exec app--rehearsal/web -- cat /data/seeds
 like "$err" 'has no scope' 'another key cannot read its data'
 before=$(state)
-kill -9 $killed
+kill -9 "$killed"
 
 status_of() { # status_of CURL-OPTION…
 	curl -s --noproxy '*' -o /dev/null -w '%{http_code}' -H 'Host: pr.test' "$@" "http://$(address m1)/"

@@ -68,7 +68,7 @@ start "$work/killed" env -C "$project" DOCKER_HOST="unix://$lab/$builder/run/doc
 	ployzctl --dir "$lab/$builder" deploy --rehearse
 killed=$started
 ok 'another rehearsal begins' within 300 grep -q 'deploying the release there' "$work/killed"
-kill -9 $killed
+kill -9 "$killed"
 ok 'the cluster removes it after its client is killed' within 300 rehearsal_is_gone
 requests_check 'during it'
 is "$(revision && containers desk)" "$production" 'production is unchanged'
