@@ -407,15 +407,14 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)
 {
-	strbuf_printf(rules,
-		      "\tchain mesh {\n"
-		      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
-		      "\t\toifname \"lo\" ip saddr %s snat ip to ip saddr\n",
-		      model->address);
 	if (model->mesh)
-		strbuf_printf(rules, "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n",
-			      model->mesh, network);
-	strbuf_puts(rules, "\t}\n");
+		strbuf_printf(rules,
+			      "\tchain mesh {\n"
+			      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
+			      "\t\toifname \"lo\" ip saddr %s snat ip to ip saddr\n"
+			      "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n"
+			      "\t}\n",
+			      model->address, model->mesh, network);
 }
 
 /* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on
