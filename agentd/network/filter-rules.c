@@ -403,18 +403,25 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* The engine masquerades container traffic regardless of the network's options. Only the first
  * matching NAT rule applies to a connection, so this rule comes first and preserves the source
  * address. Other machines identify containers by that address, and WireGuard accepts only addresses
- * in this subnet. The resolver likewise recognises the machine's own queries by their address. */
+ * in this subnet. The resolver likewise recognises the machine's own queries by their address, so
+ * these are not tracked, which keeps every NAT rule from them. */
 static void put_addresses_kept(const struct filter_model *model, const char *network,
 			       struct strbuf *rules)
 {
+	strbuf_printf(rules,
+		      "\tchain own-queries {\n"
+		      "\t\ttype filter hook output priority -300; policy accept;\n"
+		      "\t\tip saddr %s ip daddr %s meta l4proto { 6, 17 } th dport 53 notrack\n"
+		      "\t\tip saddr %s ip daddr %s meta l4proto { 6, 17 } th sport 53 notrack\n"
+		      "\t}\n",
+		      model->address, model->address, model->address, model->address);
 	if (model->mesh)
 		strbuf_printf(rules,
 			      "\tchain mesh {\n"
 			      "\t\ttype nat hook postrouting priority 95; policy accept;\n"
-			      "\t\toifname \"lo\" ip saddr %s snat ip to ip saddr\n"
 			      "\t\toifname \"%s\" ip saddr %s snat ip to ip saddr\n"
 			      "\t}\n",
-			      model->address, model->mesh, network);
+			      model->mesh, network);
 }
 
 /* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on

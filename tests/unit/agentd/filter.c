@@ -248,6 +248,7 @@ static void test_mesh(void)
 		const char *expected;
 	} rows[] = {
 		{ NULL, false, "!type nat" },
+		{ NULL, false, "daddr 10.101.1.1 meta l4proto { 6, 17 } th dport 53 notrack" },
 		{ NULL, false, "iifname != \"ployz0\" ip saddr 10.101.0.0/16 goto refuse-source" },
 		{ NULL, false,
 		  "iifname \"ployz0\" ip saddr & 0.0.0.255 != 0.0.0.1 goto container" },
