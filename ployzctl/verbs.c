@@ -16,6 +16,7 @@
 #include "ployzctl/cluster/machines/risk.h"
 #include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/cluster/store/store.h"
+#include "ployzctl/core/screen.h"
 #include "ployzctl/data/failover/failover.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/redeploy/rehearsal.h"
@@ -95,7 +96,7 @@ const struct verb verbs[] = {
 	  "Reach a service's ports from this host", verb_port_forward, 2, SIZE_MAX, NULL, NULL,
 	  VERB_CHANGES, 0, VERBS_DAILY, "shop/db 15432:5432" },
 	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0, 0,
-	  NULL, NULL, VERB_READS, 0, VERBS_DAILY, "" },
+	  NULL, &options_doctor, VERB_READS, 0, VERBS_DAILY, "" },
 	{ "events", "[-f] [--since WHEN] [NS]", "Show the log: who changed what, and from where",
 	  verb_events, 0, 1, NULL, &options_events, VERB_READS, 0, VERBS_DAILY, "-f shop" },
 	{ "metrics", "[--listen ADDRESS]", "Print or serve metrics for Prometheus", verb_metrics, 0,
@@ -497,8 +498,8 @@ const struct verb verbs[] = {
 	  "--json-schema manifest" },
 	{ "version", "", "Print the version", verb_version, 0, 0, NULL, NULL, VERB_READS,
 	  VERB_LOCAL, VERBS_PROGRAM, "" },
-	{ "help", "[VERB]", "Print this help, or the help for VERB", verb_help, 0, 2, NULL, NULL,
-	  VERB_READS, VERB_LOCAL, VERBS_PROGRAM, "volume snapshot" },
+	{ "help", "[VERB]", "Print this help, or the help for VERB", verb_help, 0, 2, NULL,
+	  &options_help, VERB_READS, VERB_LOCAL, VERBS_PROGRAM, "volume snapshot" },
 };
 const size_t n_verbs = ARRAY_SIZE(verbs);
 
@@ -538,6 +539,8 @@ static int run_options(struct ployzctl *ctl, char *const *options)
 	}
 	if (ctl->options.version)
 		verbs_version(ctl);
+	else if (ctl->options.help && fit_is_screen(stdout))
+		verbs_help_brief(stdout);
 	else if (ctl->options.help)
 		verbs_help(stdout);
 	else
@@ -591,6 +594,7 @@ static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 	ctl->verb = &running;
 	enable_status(ctl, &command);
 	code = verb->run(ctl, &command);
+	screen_finish(ctl);
 	ctl->verb = verb;
 	if (running.effect == VERB_READS && bus_asked_change(ctl->bus))
 		return session_refuse(
@@ -617,10 +621,21 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 	return suggest_verb(argc, argv);
 }
 
+static const struct config_row help_rows[] = {
+	{ "all", CONFIG_BOOL, 0, NULL, NULL,
+	  "list every verb, the global options and the exit codes, as a pipe does", 0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_help = { help_rows, sizeof(bool), NULL };
+
 int verb_help(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(strv_freep) char **line = strv_copy(command->words);
 
+	if (!command->words[0] && arguments_value(command, "all")) {
+		verbs_help(stdout);
+		return EXIT_DONE;
+	}
 	strv_push(&line, xstrdup("--help"));
 	return verbs_run(ctl, (int)strv_count(line), line);
 }

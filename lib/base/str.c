@@ -607,3 +607,22 @@ char *str_line(const char *s)
 			strbuf_add(&line, s, 1);
 	return strbuf_steal(&line);
 }
+
+char *str_quote(const char *s)
+{
+	struct strbuf word = STRBUF_INIT;
+	bool plain = *s;
+
+	for (const char *at = s; *at; at++)
+		plain &= isalnum((unsigned char)*at) || strchr("%+,-./:=@_", *at);
+	if (plain)
+		return xstrdup(s);
+	strbuf_puts(&word, "'");
+	for (const char *at = s; *at; at++)
+		if (*at == '\'')
+			strbuf_puts(&word, "'\\''");
+		else
+			strbuf_add(&word, at, 1);
+	strbuf_puts(&word, "'");
+	return strbuf_steal(&word);
+}

@@ -62,6 +62,9 @@ char *str_cut(const char *s, size_t max);
 /* Returns a copy that is one line: final line ends are dropped, and the others are escaped as in
  * JSON. The caller frees it. */
 char *str_line(const char *s);
+/* Returns the text as one word for a shell, in quotes only if it needs them. The caller frees it.
+ */
+char *str_quote(const char *s);
 
 /* time_format() returns wall-clock time as RFC 3339 in UTC with milliseconds, owned by the caller.
  * time_parse() reads it back and returns 0 or -EINVAL. */

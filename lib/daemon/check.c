@@ -49,13 +49,14 @@ static int parse_config(const struct config_row *rows, const char *path, struct 
 void check_config(struct problem_list *list, const struct config_row *rows, const char *path)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *word = str_quote(path);
 	int r = parse_config(rows, path, &failure);
 
 	if (r >= 0 || r == -ENOENT || r == -EMFILE || r == -ENFILE)
 		return;
 	if (r == -EACCES)
 		problem_raise(list, PROBLEM_CONFIG_INVALID, OBJECT_OF(path),
-			      next_local("run `chmod 644 %s`", path), "cannot read %s: %s", path,
+			      next_local("run `chmod 644 %s`", word), "cannot read %s: %s", path,
 			      strerror(-r));
 	else
 		problem_raise(list, PROBLEM_CONFIG_INVALID, OBJECT_OF(path),
@@ -66,11 +67,11 @@ void check_config(struct problem_list *list, const struct config_row *rows, cons
 static void add_inaccessible(struct problem_list *list, const char *verb, const char *path,
 			     int error)
 {
-	_cleanup_free_ char *user = user_name(geteuid());
+	_cleanup_free_ char *user = user_name(geteuid()), *word = str_quote(path);
 
 	if (error == EACCES)
 		problem_raise(list, PROBLEM_PATH_INACCESSIBLE, OBJECT_OF(path),
-			      next_local("run `chown %s %s && chmod u+rwX %s`", user, path, path),
+			      next_local("run `chown %s %s && chmod u+rwX %s`", user, word, word),
 			      "cannot %s %s: %s", verb, path, strerror(error));
 	else
 		problem_raise(

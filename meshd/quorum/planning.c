@@ -6,7 +6,8 @@
 
 #include "lib/model/recovery/offsite.h"
 
-#define MEMBERS_USEC 10000000ull /* time limit for reading current member records */
+#define SETTLING_USEC (15 * 1000000ull) /* in which the daemons load a changed store */
+#define MEMBERS_USEC 10000000ull	/* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
 /* After a join, planning is retried for STEP_DEADLINE_USEC while a candidate is not ready. */
 #define GROWTH_POLL_USEC 1000000ull
@@ -386,6 +387,12 @@ static bool is_growing(const struct tracker *tracker)
 	       (tracker->grow_for || has_arriving_guest(tracker->meshd->guests, true));
 }
 
+static bool is_changing(const struct tracker *tracker)
+{
+	return tracker->note->next || (tracker->change && !tracker->change->record->ended) ||
+	       (tracker->changed && boot_now_usec() - tracker->changed < SETTLING_USEC);
+}
+
 void planning_status(const struct tracker *tracker, json_t *status)
 {
 	const char *reason = tracker->not_grown;
@@ -397,6 +404,8 @@ void planning_status(const struct tracker *tracker, json_t *status)
 				 "when it has ended";
 	if (!reason && tracker->change)
 		reason = tracker->change->record->error;
+	if (is_changing(tracker))
+		json_object_set_new(status, "changing", json_true());
 	if (is_growing(tracker))
 		json_object_set_new(status, "growing", json_true());
 	else if (reason && tracker->note->current->n_seats == 1)

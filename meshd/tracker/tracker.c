@@ -217,7 +217,7 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 		log_notice("the store %s %s",
 			   note->current->unfinished ? "is moving to" : "runs on", machines);
 		tracker->reattached = false;
-		tracker->adopted = boot_now_usec();
+		tracker->adopted = tracker->changed = boot_now_usec();
 		poll_within(meshd, 0);
 	}
 	if (restart)

@@ -304,7 +304,7 @@ static bool lacks_option_for_words(const struct verb *verb, const struct command
 static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 {
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
-	_cleanup_free_ char *hint = NULL;
+	_cleanup_free_ char *hint = NULL, *quoted = str_quote(word);
 	const bool takes_file = first && !nearest &&
 				(str_starts(verb->arguments, "-f FILE") ||
 				 str_starts(verb->arguments, "[-f FILE]"));
@@ -313,7 +313,7 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 		hint = xasprintf("run `ployzctl %s` without it; it takes the whole project",
 				 verb->name);
 	else if (takes_file)
-		hint = xasprintf("use `ployzctl %s -f %s`", verb->name, word);
+		hint = xasprintf("use `ployzctl %s -f %s`", verb->name, quoted);
 	else
 		hint = usage_hint(nearest ? nearest : verb);
 	if (!first)

@@ -89,6 +89,7 @@ void ssh_keep_clear(struct ssh_keep *keep);
 
 /* --- tunnel.c */
 struct tunnel {
+	sd_event_source *watch; /* for the end of ssh; may be NULL */
 	struct ssh ssh;
 	struct ssh_keep keep;
 	char *host; /* ssh://…, which ssh accepts as a destination */

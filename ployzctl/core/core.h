@@ -101,6 +101,9 @@ struct ployzctl {
 	bool signalled;	       /* SIGINT or SIGTERM was received */
 	loop_fn interrupted;   /* handler of SIGINT and SIGTERM; NULL: the session ends */
 	void *interrupted_data;
+	bool moves;	   /* the verb calls session_move() after the loss of its host */
+	bool in_steps;	   /* see screen_result() */
+	char **next_steps; /* see screen_next() */
 };
 
 /* --- arguments.c */
@@ -167,6 +170,8 @@ int session_open(struct ployzctl *ctl);
 /* The two steps of session_open. session_find returns 0, or a negative errno with `failure`. */
 int session_find(struct ployzctl *ctl, struct failure *failure);
 int session_connect(struct ployzctl *ctl);
+/* Connects an ended session through the next of its hosts that works. Returns like session_open. */
+int session_move(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
 
 /* --- session-report.c */

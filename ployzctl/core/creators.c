@@ -1,6 +1,7 @@
 /* Deals with the schedules of an operator or a namespace that has been removed. */
 #include "lib/store/timetable.h"
 #include "ployzctl/core/core.h"
+#include "ployzctl/core/screen.h"
 
 static bool change(struct ployzctl *ctl, const char *name, enum schedule_action action)
 {
@@ -46,8 +47,9 @@ void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit)
 		if (!streq(timetable_schedule(map_get(&timetable.rows, *name))->creator, operator_))
 			continue;
 		if (inherit && change(ctl, *name, SCHEDULE_ADD))
-			terminal_line(stderr, "schedule %s now runs with the scopes of operator %s",
-				      *name, ctl->context.operator_);
+			screen_result(ctl, stderr,
+				      "schedule %s now runs with the scopes of operator %s", *name,
+				      ctl->context.operator_);
 		else
 			retire(ctl, *name, "operator", operator_);
 	}

@@ -10,6 +10,7 @@
 #include "ployzctl/core/older.h"
 #include "ployzctl/core/quotes.h"
 
+#define MIGRATION_USEC (60 * 1000000ull) /* for which a scheduled run waits for the store */
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
 
@@ -174,8 +175,9 @@ static int read_dev_context(struct ployzctl *ctl, const char *dir, struct failur
 
 static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *failure)
 {
+	_cleanup_free_ char *word = str_quote(dir);
 	_cleanup_free_ char *hint =
-		xasprintf("start the cluster with `ployzctl dev --dir %s`", dir);
+		xasprintf("start the cluster with `ployzctl dev --dir %s`", word);
 	int r = read_dev_context(ctl, dir, failure);
 
 	if (r == -ENOENT)
@@ -330,19 +332,28 @@ static void ask_migration(struct ployzctl *ctl, struct answers *answers)
 
 static int check_migration(struct ployzctl *ctl, struct answers *answers)
 {
-	json_t *status = NULL;
-	const char *message, *hint;
-	int paused = 0;
+	const uint64_t end_usec = boot_now_usec() + MIGRATION_USEC;
 
-	ask_migration(ctl, answers);
-	if (await_answers(ctl, answers) < 0)
-		return await_report(ctl, NULL);
-	status = answers->count ? answers->items[0].status : NULL;
-	if (json_unpack(status, "{s:{s:b, s:s, s:s}}", "quorum", "paused", &paused, "error",
-			&message, "hint", &hint) == 0 &&
-	    paused)
-		return session_refuse(FAILURE_REFUSED, hint, "%s", message);
-	return 0;
+	for (;;) {
+		json_t *status = NULL;
+		const char *message = NULL, *hint = NULL;
+		int paused = 0, changing = 0;
+
+		ask_migration(ctl, answers);
+		if (await_answers(ctl, answers) < 0)
+			return await_report(ctl, NULL);
+		status = answers->count ? answers->items[0].status : NULL;
+		if (json_unpack(status, "{s:{s:b, s?b, s:s, s:s}}", "quorum", "paused", &paused,
+				"changing", &changing, "error", &message, "hint", &hint) < 0 ||
+		    !paused)
+			return 0;
+		if (!ctl->schedule || !changing || boot_now_usec() > end_usec)
+			return session_refuse(FAILURE_REFUSED, hint, "%s", message);
+		answers_clear(answers);
+		*answers = (struct answers){ 0 };
+		if (await_pause(ctl, POLL_USEC) < 0)
+			return await_report(ctl, NULL);
+	}
 }
 
 /* The first requests of a session. */
@@ -369,15 +380,16 @@ static int on_tunnel_lost(sd_event_source *source, _unused_ int fd, _unused_ uin
 {
 	struct ployzctl *ctl = userdata;
 	bool in_doubt = ctl->in_doubt || bus_asked_change(ctl->bus);
+	const char *step = ctl->moves ? "trying the other hosts" : NEXT_REPEAT;
 	_cleanup_free_ char *errors = NULL;
 
 	ssh_stop(&ctl->tunnel->ssh);
 	errors = ssh_errors(&ctl->tunnel->ssh);
-	session_end(ctl, session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
-					in_doubt ? "run `ployzctl status -v` to see the outcome"
-						 : NEXT_REPEAT,
-					"cannot reach %s any longer: %s", ctl->tunnel->host,
-					*errors ? errors : "the connection was closed"));
+	session_end(ctl,
+		    session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
+				   in_doubt ? "run `ployzctl status -v` to see the outcome" : step,
+				   "cannot reach %s any longer: %s", ctl->tunnel->host,
+				   *errors ? errors : "the connection was closed"));
 	return sd_event_source_set_enabled(source, SD_EVENT_OFF);
 }
 
@@ -416,8 +428,8 @@ int session_connect(struct ployzctl *ctl)
 	}
 	r = ctl->loop ? 0 : session_loop(ctl);
 	if (r >= 0 && ctl->tunnel)
-		r = sd_event_add_io(ctl->loop, NULL, ctl->tunnel->ssh.control, EPOLLIN,
-				    on_tunnel_lost, ctl);
+		r = sd_event_add_io(ctl->loop, &ctl->tunnel->watch, ctl->tunnel->ssh.control,
+				    EPOLLIN, on_tunnel_lost, ctl);
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
 				      strerror(-r));
@@ -428,6 +440,15 @@ int session_connect(struct ployzctl *ctl)
 		return session_refuse(FAILURE_INVALID, "use --machine",
 				      "cannot choose a machine: the context does not specify one");
 	return check_cluster(ctl);
+}
+
+int session_move(struct ployzctl *ctl)
+{
+	quotes_end(ctl);
+	bus_free(steal(ctl->bus));
+	ctl->ended = false;
+	ctl->exit_code = 0;
+	return session_connect(ctl);
 }
 
 void session_close(struct ployzctl *ctl)

@@ -22,6 +22,7 @@ void tunnel_free(struct tunnel *tunnel)
 {
 	if (!tunnel)
 		return;
+	sd_event_source_disable_unref(tunnel->watch);
 	ssh_clear(&tunnel->ssh);
 	ssh_keep_clear(&tunnel->keep);
 	json_decref(tunnel->answer);
@@ -376,10 +377,19 @@ static struct tunnel *ask_hosts(const struct context *context, const char *first
 	return NULL;
 }
 
+static const char *host_after(char *const *hosts, const char *host)
+{
+	for (char *const *at = hosts; *at; at++)
+		if (streq(*at, host) && at[1])
+			return at[1];
+	return hosts[0];
+}
+
 /* A host that is off delays only one command, because the next begins with the host that worked.
- * The note is a cache, and the directory of a context may be read-only. */
-static struct tunnel *ask_last_host_first(const struct ployzctl *ctl, const json_t *request,
-					  struct failure *failure)
+ * The host `lost`, which may be NULL, is tried last. The note is a cache, and the directory of a
+ * context may be read-only. */
+static struct tunnel *ask_last_host_first(const struct ployzctl *ctl, const char *lost,
+					  const json_t *request, struct failure *failure)
 {
 	_cleanup_free_ char *note = NULL, *last = NULL;
 	struct tunnel *tunnel;
@@ -389,7 +399,8 @@ static struct tunnel *ask_last_host_first(const struct ployzctl *ctl, const json
 		if (file_read(note, TUNNEL_LINE_MAX, &last, NULL) < 0)
 			last = xstrdup(ctl->context.hosts[0]);
 	}
-	tunnel = ask_hosts(&ctl->context, last, request, LOGIN_KEPT, failure);
+	tunnel = ask_hosts(&ctl->context, lost ? host_after(ctl->context.hosts, lost) : last,
+			   request, LOGIN_KEPT, failure);
 	if (tunnel && note && !streq(tunnel->host, last))
 		(void)file_write_atomic(note, tunnel->host, strlen(tunnel->host), 0600);
 	return tunnel;
@@ -402,6 +413,7 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 	_cleanup_json_ json_t *request =
 		json_pack("{s:b, s:b}", "problems", streq(verb, "status") || streq(verb, "doctor"),
 			  "key", ctl->verb && (ctl->verb->flags & VERB_DECRYPTS));
+	_cleanup_free_ char *lost = ctl->tunnel ? xstrdup(ctl->tunnel->host) : NULL;
 	_cleanup_(strv_freep) char **login = NULL;
 	int port;
 
@@ -413,7 +425,8 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 		strv_push(&ctl->context.ssh_options, xstrdup("BatchMode=yes"));
 	if (context_uses_key(&ctl->context))
 		json_object_set_new(request, "by_key", json_true());
-	ctl->tunnel = ask_last_host_first(ctl, request, failure);
+	tunnel_free(steal(ctl->tunnel));
+	ctl->tunnel = ask_last_host_first(ctl, lost, request, failure);
 	if (!ctl->tunnel)
 		return -EHOSTUNREACH;
 	port = ssh_forward_bus(&ctl->tunnel->ssh);

@@ -70,6 +70,50 @@ static void print_verb(const struct verb *verb, FILE *to)
 	}
 }
 
+/* The verbs of a first year, in the order of their first use. */
+static const char *const usual_verbs[] = {
+	"init",	 "machine add", "plan", "deploy",   "rollback",	       "status",      "doctor",
+	"ui",	 "ps",		"logs", "exec",	    "restart",	       "scale",	      "branch",
+	"ns rm", "protect",	"risk", "failover", "offsite restore", "upgrade run",
+};
+
+static bool is_usual(const struct verb *verb)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(usual_verbs); i++)
+		if (streq(usual_verbs[i], verb->name))
+			return true;
+	return false;
+}
+
+static void print_group(FILE *to, enum verb_group group)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	for (const struct verb *verb = NULL; (verb = verb_next(verb));)
+		if (verb->group == group && !is_usual(verb))
+			strv_push_unique(&words, xstrndup(verb->name, strcspn(verb->name, " ")));
+	list = strv_join(words, ", ");
+	terminal_line(to, "  %s: %s", group_titles[group], list);
+}
+
+void verbs_help_brief(FILE *to)
+{
+	terminal_line(to, "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...");
+	terminal_newline(to);
+	for (size_t i = 0; i < ARRAY_SIZE(usual_verbs); i++)
+		terminal_line(to, "  %-*s %s", NAME_COLUMN, usual_verbs[i],
+			      verb_find(usual_verbs[i])->summary);
+	terminal_newline(to);
+	terminal_line(to, "The other verbs, by group and first word:");
+	for (size_t group = 0; group < ARRAY_SIZE(group_titles); group++)
+		print_group(to, (enum verb_group)group);
+	terminal_newline(to);
+	terminal_line(to,
+		      "Run `ployzctl help VERB` for one, or `ployzctl help --all` for all verbs "
+		      "and options.");
+}
+
 void verbs_help(FILE *to)
 {
 	terminal_line(to, "ployzctl: command-line client of a Ployz cluster");
@@ -156,5 +200,6 @@ void verbs_usage(const struct verb *verb)
 	}
 	terminal_newline(stdout);
 	terminal_line(stdout,
-		      "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");
+		      "Run `ployzctl %s` to list the global options, such as `-o wide|json`.",
+		      fit_is_screen(stdout) ? "help --all" : "--help");
 }

@@ -121,6 +121,7 @@ const struct verb *verbs_nearest(const char *family, const char *word);
 /* Runs a command line, given without the program's name; returns the exit code. */
 int verbs_run(struct ployzctl *ctl, int argc, char **argv);
 int verb_version(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_help;
 int verb_help(struct ployzctl *ctl, const struct command *command);
 
 /* --- usage.c */
@@ -135,6 +136,8 @@ bool is_of_family(const struct verb *verb, const char *family);
  * exist. */
 bool family_help(const char *family, const char *before);
 void verbs_help(FILE *to);
+/* Lists only the usual verbs, for a terminal. */
+void verbs_help_brief(FILE *to);
 /* Prints the help for one verb on stdout. */
 void verbs_usage(const struct verb *verb);
 void verbs_version(const struct ployzctl *ctl);

@@ -166,3 +166,10 @@ lab_reachable() {
 mirrored() {
 	bus "$BUS_URL" request "\$JS.m1.API.STREAM.INFO.PLOYZ_$1" '' | grep -q "\"last_seq\": *$2,"
 }
+
+# why_of COMMAND…: runs a deploy, and prints only the reason in its request.
+why_of() {
+	"$@" >/dev/null 2>&1
+	: >"$CALLS"
+	jq -r .why request.json | sed -E 's/^commit [0-9a-f]+/commit HASH/'
+}

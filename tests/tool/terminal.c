@@ -1,11 +1,11 @@
 /* terminal: runs a command on a new pseudo-terminal, as a shell would, and types ^C.
  *
- *   terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] COMMAND [ARGUMENT]...
+ *   terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] [-y] COMMAND [ARGUMENT]...
  *
  * The terminal's output is copied to stdout, with a line `terminal: typing ^C` for each ^C. ^C is
  * typed as soon as the output matches the first REGEX (extended); later output is matched against
- * the next one. SIGUSR1 types ^C at once, and -t that long after the start. The exit code is the
- * command's, or 128 plus the signal that killed it. */
+ * the next one. SIGUSR1 types ^C at once, and -t that long after the start. -y answers each
+ * question with y. The exit code is the command's, or 128 plus the signal that killed it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -25,6 +25,7 @@
 #define REGEX_MAX 16
 #define SEEN_MAX 65536 /* bytes of output kept since the last ^C */
 #define CTRL_C "\003"
+#define QUESTION "[y/N] "
 
 struct terminal {
 	int master;
@@ -35,6 +36,7 @@ struct terminal {
 	unsigned short columns;
 	long after_ms; /* 0: no -t option */
 	bool escape;   /* inside an escape sequence, which is not text */
+	bool agrees;
 };
 
 static void type_interrupt(const struct terminal *terminal)
@@ -78,6 +80,11 @@ static void take(struct terminal *terminal, const char *data, size_t size)
 		terminal->seen[terminal->size++] = data[i];
 	}
 	terminal->seen[terminal->size] = '\0';
+	if (terminal->agrees && strstr(terminal->seen, QUESTION)) {
+		terminal->seen[terminal->size = 0] = '\0';
+		if (write(terminal->master, "y\n", 2) != 2)
+			perror("terminal: write");
+	}
 	look(terminal);
 }
 
@@ -194,8 +201,10 @@ int main(int argc, char **argv)
 	static struct terminal terminal;
 	int option;
 
-	while ((option = getopt(argc, argv, "+c:i:t:")) != -1) {
-		if (option == 't')
+	while ((option = getopt(argc, argv, "+c:i:t:y")) != -1) {
+		if (option == 'y')
+			terminal.agrees = true;
+		else if (option == 't')
 			terminal.after_ms = atol(optarg);
 		else if (option == 'c')
 			terminal.columns = (unsigned short)atoi(optarg);
@@ -204,7 +213,7 @@ int main(int argc, char **argv)
 			return 2;
 	}
 	if (optind == argc) {
-		fputs("usage: terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] COMMAND "
+		fputs("usage: terminal [-c COLUMNS] [-i REGEX]... [-t MILLISECONDS] [-y] COMMAND "
 		      "[ARGUMENT]...\n",
 		      stderr);
 		return 2;

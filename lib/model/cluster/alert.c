@@ -55,6 +55,7 @@ static const struct codec_field alert_delivery_fields[] = {
 	      .note = "why the last request has failed"),
 	FIELD(struct alert_delivery, sent, CODEC_STRING,
 	      .note = "when the last message was delivered"),
+	NUMBER(struct alert_delivery, quiet_ms, "until a chat gets a message that is not urgent"),
 	NUMBER(struct alert_delivery, failures, "of the webhook, in a row"),
 	NUMBER(struct alert_delivery, retry_ms, "until the webhook may be called again"),
 	FIELD(struct alert_delivery, failed_on, CODEC_NAME,
@@ -66,13 +67,18 @@ const struct codec_schema alert_delivery_schema = SCHEMA(alert_delivery);
 static const struct codec_field alert_problem_fields[] = {
 	FIELD(struct alert_problem, problem, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &problem_schema),
+	FIELD(struct alert_problem, brief, CODEC_POINTER, .schema = &problem_brief_schema,
+	      .note = "what a chat shows differently"),
 	FLAG(struct alert_problem, present, "the last check that could see it has found it"),
 	FLAG(struct alert_problem, open, "it was announced, and its end was not"),
 	FLAG(struct alert_problem, repeated, "the last announcement was a reminder"),
 	FLAG(struct alert_problem, cause_ended, "it is announced again if it outlasts its wait"),
+	FLAG(struct alert_problem, redundant, "a chat has got the outage that causes these errors"),
 	FLAG(struct alert_problem, unshared, "only in a machine's copy: the store lacks a change"),
 	FIELD(struct alert_problem, owed, CODEC_STRV,
 	      .note = "the alerts that lack the last announcement"),
+	FIELD(struct alert_problem, unaware, CODEC_STRV,
+	      .note = "the alerts that lack the first announcement"),
 	NUMBER(struct alert_problem, severity, "the highest one that was announced"),
 	NUMBER(struct alert_problem, wait_ms, "until it has lasted long enough"),
 	NUMBER(struct alert_problem, hold_ms, "until it may be announced again"),
@@ -162,8 +168,10 @@ void alert_memory_advance(struct alert_memory *memory, uint64_t boot_usec)
 	count_down(&memory->heartbeat_ms, passed_ms);
 	count_down(&memory->firewalls_ms, passed_ms);
 	count_down(&memory->protection_ms, passed_ms);
-	for (size_t i = 0; i < memory->n_deliveries; i++)
+	for (size_t i = 0; i < memory->n_deliveries; i++) {
 		count_down(&memory->deliveries[i].retry_ms, passed_ms);
+		count_down(&memory->deliveries[i].quiet_ms, passed_ms);
+	}
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		count_down(&memory->problems[i].wait_ms, passed_ms);
 		count_down(&memory->problems[i].hold_ms, passed_ms);

@@ -46,6 +46,7 @@ struct alert_delivery {
 	int64_t version;
 	char *webhook_error, *heartbeat_error; /* NULL: the request has succeeded */
 	char *sent;			       /* RFC 3339; NULL: no message yet */
+	int64_t quiet_ms; /* until a chat gets the next message that is not urgent */
 	/* While the webhook fails: */
 	int64_t failures; /* in a row */
 	int64_t retry_ms; /* until it may be called again */
@@ -56,12 +57,15 @@ DEFINE_MODEL(alert_delivery);
 /* The members named *_ms count down to 0; see alert_memory_advance(). */
 struct alert_problem {
 	struct problem problem;
-	bool present;	   /* the last check that could see the problem has found it */
-	bool open;	   /* it was announced, and its end was not */
-	bool repeated;	   /* the last announcement was a reminder */
+	struct problem_brief *brief; /* NULL: a chat shows the problem as it is */
+	bool present;		     /* the last check that could see the problem has found it */
+	bool open;		     /* it was announced, and its end was not */
+	bool repeated;		     /* the last announcement was a reminder */
 	bool cause_ended;  /* the open problem keeps its former cause until `wait_ms` is over */
+	bool redundant;	   /* errors of a site whose outage is or was just announced */
 	bool unshared;	   /* `open` or `owed` has changed since the store was written */
 	char **owed;	   /* the alerts that have not received the value of `open` */
+	char **unaware;	   /* the alerts that have not received the problem's beginning */
 	int64_t severity;  /* the highest one that was announced since the problem has begun */
 	int64_t wait_ms;   /* until it has lasted long enough */
 	int64_t hold_ms;   /* until it may be announced again */

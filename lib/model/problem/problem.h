@@ -77,6 +77,14 @@ struct problem_list {
 	struct problem *problems;
 	size_t n_problems;
 };
+
+/* What a terminal, the page and a chat show differently from the problem's own texts. */
+struct problem_brief {
+	char *branch;	   /* the branch that alone is affected, or NULL */
+	char *what, *next; /* NULL: that of the problem */
+	bool scheduled;	   /* a schedule will repair it, and has not tried yet */
+};
+DEFINE_MODEL(problem_brief);
 DEFINE_MODEL(problem);
 DEFINE_MODEL(problem_list);
 DEFINE_MODEL(problem_cause);

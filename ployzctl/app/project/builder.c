@@ -28,20 +28,26 @@ bool builder_succeeds(const struct builder *builder, const char *const *argv)
 	return tool_run(argv, builder->environment, (int[]){ null, null, null }) == 0;
 }
 
-/* Returns what the command prints, or NULL if it fails. `setting` may be NULL. */
-static char *output_of(const struct builder *builder, const char *setting, const char *const *argv)
+char *builder_output(char *const *environment, const char *const *argv)
 {
-	_cleanup_(strv_freep) char **environment = strv_copy(builder->environment);
 	_cleanup_close_ int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 	_cleanup_close_ int output = memfd_create("output", MFD_CLOEXEC);
 	char *text = NULL;
 
-	if (setting)
-		strv_push(&environment, xstrdup(setting));
 	if (output < 0 || tool_run(argv, environment, (int[]){ null, output, null }) != 0 ||
 	    lseek(output, 0, SEEK_SET) < 0 || fd_read(output, OUTPUT_MAX, &text, NULL) < 0)
 		return NULL;
 	return text;
+}
+
+/* `setting` may be NULL. */
+static char *output_of(const struct builder *builder, const char *setting, const char *const *argv)
+{
+	_cleanup_(strv_freep) char **environment = strv_copy(builder->environment);
+
+	if (setting)
+		strv_push(&environment, xstrdup(setting));
+	return builder_output(environment, argv);
 }
 
 static bool add_mode(struct builder *builder, const char *setting)

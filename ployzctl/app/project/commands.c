@@ -55,6 +55,7 @@ static const struct config_row plan_rows[] = {
 	       "also build the release, and try it on an isolated copy of the data"),
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
+	OPTION_VERBOSE("print every note, and the settings as the manifest has them"),
 	CONFIG_END,
 };
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
@@ -226,8 +227,12 @@ static void print_plan(const struct project *project, const struct plan *plan)
 	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
 	struct plan shown = *plan;
 
-	if (brief_is_for_people(project->ctl) && project->compose.project)
+	if (screen_is_brief(project->ctl) && project->compose.project)
 		shown = plan_as_written(plan, project->compose.project, &written);
+	if (screen_is_brief(project->ctl)) {
+		shown.changes |= plan->n_refusals > 0;
+		shown.n_refusals = 0;
+	}
 	takeover_print(project, stdout);
 	tree_print(stdout, &shown, project->compose.manifest);
 	print_digest(project, plan);
@@ -269,6 +274,11 @@ int verb_plan(struct ployzctl *ctl, const struct command *command, rehearse_fn r
 	else if (ctl->options.json)
 		session_json(&plan_schema, plan);
 	print_shared_paths(&project, ctl->options.json ? stderr : stdout);
+	if (plan->n_refusals && screen_is_brief(ctl))
+		return deploy_task_refuse(
+			&(struct deploy_task){ .verb = VERB_DEPLOY,
+					       .source = project.compose.manifest },
+			plan);
 	if (plan->n_refusals)
 		return failure_exit(plan_failure_code(plan));
 	if (options->rehearse)
@@ -480,6 +490,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 		code = builds_choose_pulls(&project, command->words);
 	if (code)
 		return code;
+	if (!ctl->options.why && !ctl->options.dry_run && !options->files.confine)
+		ctl->options.why = checkout_describe(&project.compose);
 	task.no_port_check = options->no_port_check;
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;

@@ -1,53 +1,178 @@
-/* Prints the notes about a project's files, on a terminal only the new ones.
+/* Prints the notes and warnings about a project's files. A terminal gets those that are new and can
+ * affect the project, and one line that counts the others.
  *
- * A manifest does not show which notes its files had: many are about keys without an effect. So
- * the head has their hashes. An older leased drops them, and every note is then printed. */
+ * A manifest does not show which remarks its files had: many are about keys without an effect. So
+ * the head has their hashes. An older leased drops them, and every remark is then new. */
+#include <sys/stat.h>
+
 #include "ployzctl/app/project/project.h"
-#include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/client/compose/remark.h"
+#include "ployzctl/core/screen.h"
 
-#define NOTE_HASH_DIGITS 6
+#define HASH_DIGITS 6
+#define ROWS_MAX 7 /* for the remarks; only warnings may exceed it */
+#define SOURCE_MAX ((size_t)1 << 20)
 
-/* Returns NULL for a warning. A note stays the same when its position changes. */
-static char *note_hash(const struct compose *c, const char *line)
+/* Returns the line of the Compose file, or NULL. Any other file may have secret values, which a
+ * hash must not give away. */
+static char *source_line(const struct compose *c, const struct remark *remark)
 {
-	const char *text = map_get(&c->notes, line);
-	_cleanup_free_ char *hash = NULL;
+	const char *suffix = remark->file ? strrchr(remark->file, '.') : NULL, *at = NULL;
+	_cleanup_free_ char *text = NULL;
+	struct stat st;
 
-	if (!text)
+	if (c->options->confine || !(streq(suffix, ".yaml") || streq(suffix, ".yml")) ||
+	    stat(remark->file, &st) < 0 || !S_ISREG(st.st_mode) ||
+	    file_read(remark->file, SOURCE_MAX, &text, NULL) < 0)
 		return NULL;
-	hash = hash_hex(text, strlen(text));
-	return xstrndup(hash, NOTE_HASH_DIGITS);
+	at = text;
+	for (int line = 1; line < remark->line && strchr(at, '\n'); line++)
+		at = strchr(at, '\n') + 1;
+	at += strspn(at, " \t");
+	return xstrndup(at, strcspn(at, "\r\n"));
 }
 
-void notes_print(const struct project *project)
+/* A remark stays the same when its position changes. A warning is new when its line changes. */
+static char *hash_of(const struct compose *c, const struct remark *remark)
 {
-	_cleanup_(strv_freep) char **lines = compose_lines(&project->compose.remarks);
-	const char *known = NULL;
+	_cleanup_free_ char *source = remark_warns(remark->level) ? source_line(c, remark) : NULL;
+	_cleanup_free_ char *text =
+		xasprintf("%s%s", remark->key + remark->position_bytes, source ?: "");
+	_cleanup_free_ char *hash = hash_hex(text, strlen(text));
 
-	if (project->head && arguments_has(project->ctl->verb, "verbose") &&
-	    brief_is_wanted(project->ctl))
-		known = project->head->note_hashes;
-	for (char **line = lines; *line; line++) {
-		_cleanup_free_ char *hash = note_hash(&project->compose, *line);
-
-		if (!known || !hash || !strstr(known, hash))
-			terminal_line(stderr, "%s", *line);
-	}
+	return xstrndup(hash, HASH_DIGITS);
 }
 
 char *notes_hash(const struct project *project)
 {
-	_cleanup_(strv_freep) char **lines = compose_lines(&project->compose.remarks);
+	const struct compose *c = &project->compose;
+	_cleanup_(strv_freep) char **lines = compose_lines(&c->remarks);
 	struct strbuf hashes = STRBUF_INIT;
 
-	if (!project->compose.project)
+	if (!c->project)
 		return NULL;
-	for (char **line = lines; *line && hashes.size + NOTE_HASH_DIGITS < NOTE_HASHES_MAX;
-	     line++) {
-		_cleanup_free_ char *hash = note_hash(&project->compose, *line);
+	for (char **line = lines; *line && hashes.size + HASH_DIGITS < NOTE_HASHES_MAX; line++) {
+		_cleanup_free_ char *hash = hash_of(c, map_get(&c->remarks, *line));
 
-		if (hash && !strstr(hashes.text ?: "", hash))
+		if (!strstr(hashes.text ?: "", hash))
 			strbuf_printf(&hashes, "%s%s", hashes.size ? "-" : "", hash);
 	}
 	return strbuf_steal(&hashes);
+}
+
+/* --- the short form */
+
+struct selection {
+	struct shown {
+		char *text;
+		bool warns;
+	} *items;
+	size_t count;
+	size_t repeated; /* warnings that a deploy has shown */
+	size_t omitted;	 /* new remarks that are left out */
+	bool lacks_advice;
+};
+
+static void selection_clear(struct selection *selection)
+{
+	for (size_t i = 0; i < selection->count; i++)
+		free(selection->items[i].text);
+	free(selection->items);
+}
+
+static size_t rows_of(const struct selection *selection)
+{
+	size_t rows = 0;
+
+	for (size_t i = 0; i < selection->count; i++) {
+		const char *text = selection->items[i].text;
+		_cleanup_free_ char *wrapped = text ? fit_wrap(text, fit_columns(stderr)) : NULL;
+
+		for (const char *at = wrapped; at; at = strchr(at + 1, '\n'))
+			rows++;
+	}
+	return rows;
+}
+
+/* Leaves out first the advice after a semicolon, and then the notes, each from the last one on. */
+static void shorten(struct selection *selection)
+{
+	for (size_t i = selection->count; i-- > 0 && rows_of(selection) > ROWS_MAX;) {
+		char *advice = strstr(selection->items[i].text, "; ");
+
+		if (advice && !strstr(advice, " (and in "))
+			*advice = '\0';
+		selection->lacks_advice |= advice && !*advice;
+	}
+	for (size_t i = selection->count; i-- > 0 && rows_of(selection) > ROWS_MAX;)
+		if (!selection->items[i].warns) {
+			free(steal(selection->items[i].text));
+			selection->omitted++;
+		}
+}
+
+static void select_new(const struct project *project, char *const *lines, struct selection *ret)
+{
+	const char *known = project->head ? project->head->note_hashes : NULL;
+
+	for (; *lines; lines++) {
+		const struct remark *remark = map_get(&project->compose.remarks, *lines);
+		_cleanup_free_ char *hash = hash_of(&project->compose, remark);
+
+		if (known && strstr(known, hash))
+			ret->repeated += remark->level == REMARK_WARNING;
+		else if (remark->level < REMARK_NOTE)
+			ret->omitted++;
+		else
+			*array_add(ret->items, ret->count) =
+				(struct shown){ xstrdup(*lines), remark->level == REMARK_WARNING };
+	}
+}
+
+static void print_count(const struct selection *selection, bool is_first)
+{
+	const size_t repeated = selection->repeated, omitted = selection->omitted;
+	_cleanup_(strv_freep) char **parts = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	if (repeated)
+		strv_push(&parts,
+			  xasprintf("%zu earlier warning%s", repeated, repeated == 1 ? "" : "s"));
+	if (omitted)
+		strv_push(&parts, xasprintf("%zu %s%s", omitted, is_first ? "note" : "new note",
+					    omitted == 1 ? "" : "s"));
+	if (selection->lacks_advice)
+		strv_push(&parts, xstrdup("advice"));
+	list = strv_join(parts, " and ");
+	if (parts)
+		terminal_line(stderr, "note: -v adds %s%s", list,
+			      is_first ? ", also on the lower limits and privileges of containers"
+				       : "");
+}
+
+void notes_print(const struct project *project)
+{
+	const struct compose *c = &project->compose;
+	_cleanup_(strv_freep) char **lines = compose_lines(&c->remarks);
+	_cleanup_(selection_clear) struct selection selection = { .items = NULL };
+
+	if (!screen_omits(project->ctl)) {
+		for (char **line = lines; *line; line++)
+			terminal_line(stderr, "%s", *line);
+		return;
+	}
+	select_new(project, lines, &selection);
+	shorten(&selection);
+	for (size_t i = 0; i < selection.count; i++)
+		if (selection.items[i].text)
+			terminal_line(stderr, "%s", selection.items[i].text);
+	print_count(&selection, c->project && !(project->head && project->head->note_hashes));
+}
+
+void notes_print_warnings(const struct project *project)
+{
+	_cleanup_(strv_freep) char **lines = remark_warnings(&project->compose);
+
+	for (char **line = lines; line && *line && !screen_omits(project->ctl); line++)
+		terminal_line(stderr, "%s", *line);
 }

@@ -4,7 +4,7 @@
 #include "lib/model/manifest/derived.h"
 #include "lib/model/namespace/branch-env.h"
 #include "ployzctl/client/deploy/branch-variables.h"
-#include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/core/screen.h"
 
 void project_clear(struct project *project)
 {
@@ -535,7 +535,7 @@ static int refuse_files(const struct project *project)
 				: "specify one with -f FILE",
 			"cannot %s: no manifest was given, and there is no compose.yaml here",
 			project->action);
-	print_lines(&c->warnings);
+	notes_print_warnings(project);
 	print_lines(&c->errors);
 	if (!file || c->name || (!c->manifest && strstr(file, "compose")))
 		return session_refuse(FAILURE_INVALID,
@@ -588,7 +588,7 @@ int project_read(struct project *project, const struct compose_options *options)
 			      c->ns);
 	if (!project->manifest)
 		return refuse_files(project);
-	if (c->ns && c->remarks.count && !project->offline && brief_is_wanted(project->ctl))
+	if (c->ns && c->remarks.count && !project->offline && screen_omits(project->ctl))
 		read_head(project);
 	if (project->head_code)
 		return project->head_code;

@@ -21,6 +21,7 @@ struct project_takeover {
 	struct takeover *found;		 /* NULL: there is nothing to take over */
 	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
 	char **remarks;			 /* the notes and warnings that are not printed yet */
+	char **details;			 /* those of them that a terminal omits */
 };
 
 /* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
@@ -55,10 +56,18 @@ int project_read(struct project *project, const struct compose_options *options)
 int project_check_kept(const struct project *project);
 void project_clear(struct project *project);
 
+/* --- checkout.c */
+
+/* Returns the reason for a deploy without --why, which the caller frees, or NULL if Git does not
+ * track the project's directory. */
+char *checkout_describe(const struct compose *c);
+
 /* --- notes.c */
 
 /* Prints the notes and warnings about the files. */
 void notes_print(const struct project *project);
+/* For files with errors; a terminal gets only the errors. */
+void notes_print_warnings(const struct project *project);
 /* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
 char *notes_hash(const struct project *project);
 
@@ -149,6 +158,8 @@ int builder_open(struct builder *builder, const struct ployzctl *ctl);
 void builder_clear(struct builder *builder);
 /* Runs a command without output. */
 bool builder_succeeds(const struct builder *builder, const char *const *argv);
+/* Returns what the command prints, or NULL if it fails. The caller frees the text. */
+char *builder_output(char *const *environment, const char *const *argv);
 /* Returns the first mode that has the options of a build, other than its caches. Without one, it
  * prints an error and returns NULL. */
 const struct builder_mode *builder_choose(const struct builder *builder, const struct node *build);

@@ -264,6 +264,10 @@ static void keep_image(struct project *project, struct service *service,
 	       "note: service %s keeps the image %s of its container; the next deploy %s %s",
 	       service->name, original->image, build ? "builds" : "changes to",
 	       build ? "it" : service->image);
+	if (build)
+		strv_push(&project->takeover.details,
+			  xstrdup(project->takeover
+					  .remarks[strv_count(project->takeover.remarks) - 1]));
 	free(service->image);
 	service->image = xstrdup(original->image);
 	if (build)

@@ -2,6 +2,7 @@
 #include "ployzctl/app/project/project.h"
 
 #include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/core/screen.h"
 
 void takeover_clear(struct project_takeover *takeover)
 {
@@ -9,6 +10,7 @@ void takeover_clear(struct project_takeover *takeover)
 	strv_free(takeover->unsearched);
 	strv_free(takeover->older);
 	strv_free(takeover->remarks);
+	strv_free(takeover->details);
 	pairs_free(&takeover->digests);
 	pairs_free(&takeover->hostnames);
 }
@@ -70,10 +72,13 @@ static void warn_of_machines(const struct project_takeover *takeover)
 			older);
 }
 
-static void print_remarks(struct project_takeover *takeover)
+static void print_remarks(struct project *project)
 {
+	struct project_takeover *takeover = &project->takeover;
+
 	for (char **line = takeover->remarks; line && *line; line++)
-		terminal_line(stderr, "%s", *line);
+		if (!screen_omits(project->ctl) || !strv_contains(takeover->details, *line))
+			terminal_line(stderr, "%s", *line);
 	strv_free(steal(takeover->remarks));
 }
 
@@ -84,7 +89,7 @@ int takeover_prepare(struct project *project)
 
 	if (project->manifest->n_volumes)
 		warn_of_machines(&project->takeover);
-	print_remarks(&project->takeover);
+	print_remarks(project);
 	return code;
 }
 
@@ -94,7 +99,7 @@ int takeover_add(struct project *project, const char *image_option, struct deplo
 
 	if (takeover_decide_options(project, image_option, &failure) < 0)
 		return session_report(&failure);
-	print_remarks(&project->takeover);
+	print_remarks(project);
 	if (!project->takeover.found)
 		return 0;
 	task->takeover = project->takeover.found;

@@ -1,7 +1,7 @@
 /* `ployzctl alert check`: runs the checks of `doctor` for timerd, and calls the alerts' URLs. */
 #include "lib/model/manifest/privileges.h"
 #include "ployzctl/automation/alerts/alerts.h"
-#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/diagnosis/digest.h"
 #include "ployzctl/client/secrets/secrets.h"
 #include "ployzctl/client/workload/pacing.h"
 
@@ -15,6 +15,11 @@
 
 /* --- the checks */
 
+static struct problem_brief *brief_of(const struct problem *problem, const void *status)
+{
+	return digest_brief(status, problem);
+}
+
 static void decide(struct alert_order *order, const struct status *status,
 		   const struct problem_list *problems, const char *now)
 {
@@ -24,20 +29,10 @@ static void decide(struct alert_order *order, const struct status *status,
 		.userdata = status,
 		.partial = !status->snapshot || status->snapshot->mirror,
 		.now = now,
+		.brief_of = brief_of,
 	};
 
 	alert_decide(order, &findings);
-}
-
-/* The errors of an outage that was sent stay in the gateways' counts for a while. */
-static bool repeats_outage(const struct alert_memory *memory, const struct problem *problem)
-{
-	const struct problem outage = { .kind = (char *)problem_kind_name(PROBLEM_SITE_DOWN),
-					.object = problem->object };
-	const struct alert_problem *known = alert_memory_problem(memory, &outage);
-
-	return problem_kind_of(problem) == PROBLEM_SITE_ERRORS && known &&
-	       (known->open || known->hold_ms);
 }
 
 /* A reboot is sent only if a site is down, and then as that one problem. */
@@ -51,10 +46,11 @@ static bool is_part_of_reboot(const struct status *status, const struct alert_me
 			    &(struct problem){ .kind = cause->kind, .object = cause->object }))
 		problem_cause_free(steal(problem->cause));
 	return reboot_explains(status, problem) ||
-	       (reboot_is_going_on(status, NULL) && repeats_outage(memory, problem));
+	       (reboot_is_going_on(status, NULL) && alert_repeats_outage(memory, problem));
 }
 
-/* A good deploy sends no alert, and a deploy that has only begun ends no problem. */
+/* A good deploy or change of the store sends no alert, and a deploy that has only begun ends no
+ * problem. */
 static struct problem_list *unexpected_problems(const struct status *status,
 						const struct alert_memory *memory)
 {
@@ -66,7 +62,8 @@ static struct problem_list *unexpected_problems(const struct status *status,
 		struct problem *problem = &list->problems[i];
 		const struct alert_problem *known = alert_memory_problem(memory, problem);
 		const bool expected = is_part_of_reboot(status, memory, problem) ||
-				      status_expects(status, problem);
+				      status_expects(status, problem) ||
+				      store_change_explains(status, problem);
 
 		if ((known && known->open) || !expected)
 			list->problems[kept++] = *problem;
@@ -213,7 +210,7 @@ static void record(struct alert_order *order, const struct parcel *parcel, const
 	}
 	delivery->failures = 0;
 	/* Folded problems are delivered also without a message. */
-	alert_delivered(&order->memory, delivery->name);
+	alert_delivered(&order->memory, parcel->alert, parcel->message.body && !order->test);
 	if (!parcel->message.body)
 		return;
 	free(delivery->sent);

@@ -88,26 +88,71 @@ static void add_delivery(struct alert_memory *memory, const struct alert *alert)
 	*array_add(memory->deliveries, memory->n_deliveries) =
 		(struct alert_delivery){ .name = xstrdup(alert->name), .version = alert->version };
 	for (size_t i = 0; alert->webhook && i < memory->n_problems; i++)
-		if (memory->problems[i].open)
+		if (memory->problems[i].open) {
 			strv_push_unique(&memory->problems[i].owed, xstrdup(alert->name));
+			strv_push_unique(&memory->problems[i].unaware, xstrdup(alert->name));
+		}
 }
 
 /* Keeps the names that are in `list`, except for `but`. */
-static void keep_owed(struct alert_problem *entry, char *const *list, const char *but)
+static void keep_names(char ***names, char *const *list, const char *but)
 {
-	char **owed = NULL;
+	_cleanup_(strv_freep) char **before = steal(*names);
 
-	for (char **name = entry->owed; name && *name; name++)
+	for (char **name = before; name && *name; name++)
 		if (strv_contains(list, *name) && !streq(*name, but))
-			strv_push(&owed, xstrdup(*name));
-	strv_free(entry->owed);
-	entry->owed = owed;
+			strv_push(names, xstrdup(*name));
+}
+
+/* --- messages */
+
+static bool is_urgent(const struct alert_problem *entry)
+{
+	const enum problem_kind kind = problem_kind_of(&entry->problem);
+
+	if (entry->redundant)
+		return false;
+	return problem_is_site(&entry->problem) || kind == PROBLEM_MACHINE_UNREACHABLE ||
+	       kind == PROBLEM_MACHINE_ISOLATED || kind == PROBLEM_STORE_NO_QUORUM;
+}
+
+/* A chat gets no problem that a schedule will repair, and no end of one that it has never got. */
+static bool is_left_out(const struct alert_problem *entry, const struct alert *alert)
+{
+	if (alert->format == ALERT_JSON || is_urgent(entry) ||
+	    !strv_contains(entry->unaware, alert->name))
+		return false;
+	return !entry->open || entry->redundant || (entry->brief && entry->brief->scheduled);
 }
 
 /* An undelivered end is not true while the problem is back. */
-bool alert_is_owed(const struct alert_problem *entry, const char *alert)
+bool alert_is_owed(const struct alert_problem *entry, const struct alert *alert)
 {
-	return (entry->open || !entry->present) && strv_contains(entry->owed, alert);
+	return (entry->open || !entry->present) && strv_contains(entry->owed, alert->name) &&
+	       !is_left_out(entry, alert);
+}
+
+/* The end of an outage is urgent once no site is left, apart from those of branches. */
+bool alert_is_postponed(const struct alert_memory *memory, const struct alert *alert)
+{
+	const struct alert_delivery *delivery = alert_memory_delivery(memory, alert);
+	bool has_ended = false, is_open = false;
+
+	if (!delivery || !delivery->quiet_ms)
+		return false;
+	for (size_t i = 0; i < memory->n_problems; i++) {
+		const struct alert_problem *entry = &memory->problems[i];
+		const bool is_owed = alert_is_owed(entry, alert);
+
+		if (is_owed && entry->open && !entry->repeated && is_urgent(entry))
+			return false;
+		if (!problem_is_site(&entry->problem) || entry->redundant ||
+		    (entry->brief && entry->brief->branch))
+			continue;
+		is_open |= entry->open;
+		has_ended |= is_owed && !entry->open;
+	}
+	return is_open || !has_ended;
 }
 
 int64_t alert_backoff_ms(int64_t failures, int64_t asked_s, int64_t elapsed_ms)
@@ -120,16 +165,24 @@ int64_t alert_backoff_ms(int64_t failures, int64_t asked_s, int64_t elapsed_ms)
 	return MAX2(ms, asked_ms);
 }
 
-void alert_delivered(struct alert_memory *memory, const char *alert)
+void alert_delivered(struct alert_memory *memory, const struct alert *alert, bool has_message)
 {
+	struct alert_delivery *delivery = alert_memory_delivery(memory, alert);
+
+	if (alert_is_postponed(memory, alert))
+		return;
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		struct alert_problem *entry = &memory->problems[i];
 
-		if (alert_is_owed(entry, alert)) {
-			keep_owed(entry, entry->owed, alert);
+		if (alert_is_owed(entry, alert) ||
+		    (!entry->present && strv_contains(entry->owed, alert->name))) {
+			keep_names(&entry->owed, entry->owed, alert->name);
+			keep_names(&entry->unaware, entry->unaware, alert->name);
 			entry->unshared = true;
 		}
 	}
+	if (delivery && has_message && alert->format != ALERT_JSON)
+		delivery->quiet_ms = ALERT_QUIET_MS;
 }
 
 /* --- the problems that a check has found */
@@ -181,8 +234,35 @@ static struct problem_cause *take_cause(struct alert_problem *entry, const struc
 	return cause;
 }
 
+/* The errors of an outage that was sent stay in the gateways' counts for a while. */
+bool alert_repeats_outage(const struct alert_memory *memory, const struct problem *problem)
+{
+	const struct problem outage = { .kind = (char *)problem_kind_name(PROBLEM_SITE_DOWN),
+					.object = problem->object };
+	const struct alert_problem *known = alert_memory_problem(memory, &outage);
+
+	return problem_kind_of(problem) == PROBLEM_SITE_ERRORS && known &&
+	       (known->open || known->hold_ms);
+}
+
+static struct problem_brief *take_brief(const struct alert_findings *findings,
+					const struct problem *found)
+{
+	_cleanup_(problem_brief_freep) struct problem_brief *whole =
+		findings->brief_of ? findings->brief_of(found, findings->userdata) : NULL;
+	struct problem_brief *brief = whole ? codec_new(&problem_brief_schema) : NULL;
+
+	if (brief)
+		*brief = (struct problem_brief){ .branch = bounded(whole->branch),
+						 .what = shown(whole->what, WHAT_BYTES),
+						 .next = shown(whole->next, NEXT_BYTES),
+						 .scheduled = whole->scheduled };
+	return brief;
+}
+
 /* Returns false if the memory has no room for the problem. */
-static bool take(struct alert_memory *memory, const struct problem *found, const char *now)
+static bool take(struct alert_memory *memory, const struct problem *found,
+		 const struct alert_findings *findings)
 {
 	_cleanup_(problem_freep) struct problem *copy = codec_new(&problem_schema);
 	struct alert_problem *entry = NULL;
@@ -200,18 +280,21 @@ static bool take(struct alert_memory *memory, const struct problem *found, const
 		return false;
 	if (!entry)
 		entry = array_add(memory->problems, memory->n_problems);
-	copy->since = bounded(entry->present ? entry->problem.since : found->since ?: now);
+	copy->since = bounded(entry->present ? entry->problem.since : found->since ?: findings->now);
 	if (!entry->present)
 		entry->wait_ms = ALERT_WAIT_MS;
 	copy->cause = take_cause(entry, found);
 	entry->present = entry->found = true;
+	entry->redundant = alert_repeats_outage(memory, copy);
+	problem_brief_free(entry->brief);
+	entry->brief = take_brief(findings, found);
 	codec_clear(&problem_schema, &entry->problem);
 	codec_copy_into(&problem_schema, &entry->problem, copy);
 	return true;
 }
 
 static void take_others(struct alert_memory *memory, const struct problem_list *others,
-			size_t first, const char *now)
+			size_t first, const struct alert_findings *findings)
 {
 	struct problem problem = others->problems[first];
 	_cleanup_free_ char *what = NULL;
@@ -233,7 +316,7 @@ static void take_others(struct alert_memory *memory, const struct problem_list *
 				.kind = problem.kind,
 				.cause = problem.cause,
 				.object = (char *)OTHERS },
-	     now);
+	     findings);
 }
 
 static void take_all(struct alert_memory *memory, const struct alert_findings *findings)
@@ -245,11 +328,11 @@ static void take_all(struct alert_memory *memory, const struct alert_findings *f
 	for (size_t i = 0; i < findings->problems->n_problems; i++) {
 		struct problem *found = &findings->problems->problems[i];
 
-		if (!take(memory, found, findings->now))
+		if (!take(memory, found, findings))
 			problem_list_extend(&others, &(struct problem_list){ found, 1 });
 	}
 	for (size_t i = 0; i < others.n_problems; i++)
-		take_others(memory, &others, i, findings->now);
+		take_others(memory, &others, i, findings);
 }
 
 /* --- the decision */
@@ -261,6 +344,10 @@ static bool is_worse(const struct alert_problem *entry)
 
 static void announce(struct alert_problem *entry, bool open, char *const *alerts)
 {
+	/* An alert that still lacks the previous end takes the problem for open. */
+	for (char *const *name = alerts; open && !entry->open && name && *name; name++)
+		if (!strv_contains(entry->owed, *name))
+			strv_push_unique(&entry->unaware, xstrdup(*name));
 	entry->repeated = entry->open && open && !is_worse(entry);
 	entry->severity = open ? MAX2(entry->severity, entry->problem.severity) : 0;
 	entry->open = open;
@@ -281,7 +368,8 @@ static bool is_reminder_due(const struct alert_problem *entry)
 static void judge(struct alert_problem *entry, const struct alert_findings *findings,
 		  char *const *alerts)
 {
-	keep_owed(entry, alerts, NULL);
+	keep_names(&entry->owed, alerts, NULL);
+	keep_names(&entry->unaware, alerts, NULL);
 	if (entry->found && entry->cause_ended && !entry->wait_ms) {
 		problem_cause_free(steal(entry->problem.cause));
 		entry->cause_ended = false;

@@ -3,12 +3,12 @@
 #include <ctype.h>
 
 #include "ployzctl/automation/alerts/alerts.h"
-#include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/client/diagnosis/digest.h"
+#include "ployzctl/core/screen.h"
 
 #define SLACK_BYTES 1900 /* Discord refuses more than 2,000 characters */
 #define NTFY_BYTES 3900	 /* ntfy turns more than 4,096 bytes into an attachment */
 #define FRAME_BYTES 400	 /* room for the title and the last lines */
-#define SITES_NAMED 3	 /* further sites in the text of one cause */
 #define ZERO_WIDTH_SPACE "\xe2\x80\x8b"
 
 /* --- URLs */
@@ -80,95 +80,94 @@ static char *chat_line(const char *line)
 	return strbuf_steal(&out);
 }
 
-/* Returns the entry of the problem's cause, or else `entry`. */
-static const struct alert_problem *cause_of(const struct alert_memory *memory,
-					    const struct alert_problem *entry)
+/* The problems that begin or remain, and those that have ended. */
+struct news {
+	struct digest open, ended;
+	const struct alert_memory *memory;
+};
+
+static void news_clear(struct news *news)
 {
-	for (size_t i = 0; i < memory->n_problems; i++)
-		if (problem_follows(&entry->problem, &memory->problems[i].problem))
-			return &memory->problems[i];
-	return entry;
+	digest_clear(&news->open);
+	digest_clear(&news->ended);
 }
 
-/* Whether the message has the entry in one group with `other`. */
-static bool is_sent_with(const struct alert_memory *memory, const char *alert,
-			 const struct alert_problem *entry, const struct alert_problem *other)
+/* The other problems of the memory are only shown as causes. */
+static void digest_owed(const struct alert_memory *memory, const struct alert *alert, bool open,
+			struct digest *ret)
 {
-	return entry->open == other->open && alert_is_owed(entry, alert) &&
-	       cause_of(memory, entry) == cause_of(memory, other);
-}
-
-/* A message names sites and causes. Any other problem is folded under its cause. */
-static bool is_named(const struct alert_memory *memory, const struct alert_problem *entry)
-{
-	return problem_is_site(&entry->problem) || cause_of(memory, entry) == entry;
-}
-
-/* Whether the entry begins a group of the message. The memory has the sites first. */
-static bool begins_group(const struct alert_memory *memory, const char *alert,
-			 const struct alert_problem *entry)
-{
-	if (!alert_is_owed(entry, alert) || !is_named(memory, entry))
-		return false;
-	for (const struct alert_problem *other = memory->problems; other < entry; other++)
-		if (is_sent_with(memory, alert, other, entry) && is_named(memory, other))
-			return false;
-	return true;
-}
-
-static char *group_text(const struct alert_memory *memory, const char *alert,
-			const struct alert_problem *first)
-{
-	const struct alert_problem *cause = cause_of(memory, first);
-	const bool explains = first->open && cause != first && cause->present;
-	const char *state = first->repeated ? "still open" : "problem";
-	struct strbuf text = STRBUF_INIT;
-	size_t named = 0, folded = 0;
-
-	strbuf_printf(&text, "%s: %s", first->open ? state : "ended", first->problem.what);
-	if (explains)
-		strbuf_printf(&text, "\n  %s: %s", groups_cause_label(first->problem.kind),
-			      cause->problem.what);
-	if (first->open && first->problem.next)
-		strbuf_printf(&text, "\n  next: %s", first->problem.next);
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		const struct alert_problem *entry = &memory->problems[i];
 
-		if (entry == first || (explains && entry == cause) ||
-		    !is_sent_with(memory, alert, entry, first))
-			continue;
-		if (entry == cause || (is_named(memory, entry) && named++ < SITES_NAMED))
-			strbuf_printf(&text, "\n  %s: %s", first->open ? "also" : "ended",
-				      entry->problem.what);
-		else
-			folded++;
+		digest_add(ret, &entry->problem,
+			   entry->brief ? codec_copy(&problem_brief_schema, entry->brief) : NULL,
+			   entry->open != open || !alert_is_owed(entry, alert));
 	}
-	if (folded)
-		strbuf_printf(&text, "\n  and %zu more with the same cause", folded);
+	digest_finish(ret);
+}
+
+static const struct alert_problem *entry_of(const struct news *news,
+					    const struct digest_source *source)
+{
+	return alert_memory_problem(news->memory, source->problem);
+}
+
+static void put_explanation(const struct news *news, const struct digest_item *item,
+			    struct strbuf *text)
+{
+	const struct digest_source *first = item->first;
+	const bool has_cause = entry_of(news, first->root)->present;
+	_cleanup_(strv_freep) char **steps =
+		screen_steps(has_cause ? item->next : first->problem->next);
+
+	if (item->cause && has_cause)
+		strbuf_printf(text, "\n  %s: %s", groups_cause_label(first->problem->kind),
+			      item->cause);
+	for (size_t i = 0; steps && steps[i]; i++)
+		strbuf_printf(text, "\n  %-6s%s", i ? "" : "next:", steps[i]);
+}
+
+static char *item_text(const struct news *news, const struct digest_item *item, bool open)
+{
+	const char *state = entry_of(news, item->first)->repeated ? "still open" : "problem";
+	_cleanup_free_ char *what = terminal_text(item->what);
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%s: %s", open ? state : "ended", what);
+	if (open)
+		put_explanation(news, item, &text);
+	if (!open && item->cause && !item->first->root->is_known)
+		strbuf_printf(&text, "\n  ended: %s", item->cause);
+	for (char **also = item->also; also && *also; also++)
+		strbuf_printf(&text, "\n  %s: %s", open ? "also" : "ended", *also);
+	if (item->folded)
+		strbuf_printf(&text, "\n  and %zu more%s", strv_count(item->folded),
+			      item->harm == HARM_BRANCH || item->also ? ""
+								      : " with the same cause");
 	return strbuf_steal(&text);
 }
 
 /* Returns at most `max` bytes. Open problems come first, and those that do not fit are counted. */
-static char *lines_of(const struct alert_memory *memory, const struct alert *alert, size_t max)
+static char *lines_of(const struct news *news, const struct alert *alert, size_t max)
 {
 	struct strbuf out = STRBUF_INIT;
 	size_t left = 0;
 
-	for (int open = 1; open >= 0; open--)
-		for (size_t i = 0; i < memory->n_problems; i++) {
-			const struct alert_problem *entry = &memory->problems[i];
-			_cleanup_free_ char *text = NULL, *safe = NULL, *line = NULL;
+	for (size_t i = 0; i < news->open.n_items + news->ended.n_items; i++) {
+		const bool open = i < news->open.n_items;
+		_cleanup_free_ char *text = item_text(
+			news,
+			open ? &news->open.items[i] : &news->ended.items[i - news->open.n_items],
+			open);
+		_cleanup_free_ char *safe =
+			alert->format == ALERT_SLACK ? chat_line(text) : steal(text);
+		_cleanup_free_ char *line = str_cut(safe, max - FRAME_BYTES);
 
-			if (entry->open != open || !begins_group(memory, alert->name, entry))
-				continue;
-			text = group_text(memory, alert->name, entry);
-			safe = alert->format == ALERT_SLACK ? chat_line(text) : steal(text);
-			line = str_cut(safe, max - FRAME_BYTES);
-			if (out.size + strlen(line) > max - FRAME_BYTES)
-				left++;
-			else
-				strbuf_printf(&out, "%s\n", line);
-		}
+		if (out.size + strlen(line) > max - FRAME_BYTES)
+			left++;
+		else
+			strbuf_printf(&out, "%s\n", line);
+	}
 	if (left)
 		strbuf_printf(&out, "and %zu more; `ployzctl doctor` lists the open problems\n",
 			      left);
@@ -181,7 +180,37 @@ struct counts {
 	size_t open, ended;
 };
 
-static struct counts count_owed(const struct alert_memory *memory, const char *alert, bool groups)
+/* Returns the entry of the problem's cause, or else `entry`. */
+static const struct alert_problem *cause_of(const struct alert_memory *memory,
+					    const struct alert_problem *entry)
+{
+	for (size_t i = 0; i < memory->n_problems; i++)
+		if (problem_follows(&entry->problem, &memory->problems[i].problem))
+			return &memory->problems[i];
+	return entry;
+}
+
+/* Whether the entry is owed, and is a site or a cause. */
+static bool is_named(const struct alert_memory *memory, const struct alert *alert,
+		     const struct alert_problem *entry)
+{
+	return alert_is_owed(entry, alert) &&
+	       (problem_is_site(&entry->problem) || cause_of(memory, entry) == entry);
+}
+
+/* Whether it is the first such entry of its cause. */
+static bool begins_group(const struct alert_memory *memory, const struct alert *alert,
+			 const struct alert_problem *entry)
+{
+	for (const struct alert_problem *other = memory->problems; other < entry; other++)
+		if (other->open == entry->open && is_named(memory, alert, other) &&
+		    cause_of(memory, other) == cause_of(memory, entry))
+			return false;
+	return is_named(memory, alert, entry);
+}
+
+static struct counts count_owed(const struct alert_memory *memory, const struct alert *alert,
+				bool groups)
 {
 	struct counts n = { 0, 0 };
 
@@ -194,6 +223,14 @@ static struct counts count_owed(const struct alert_memory *memory, const char *a
 		n.ended += counts && !entry->open;
 	}
 	return n;
+}
+
+/* A program gets every row, also a folded one by itself. */
+static struct counts count_rows(const struct alert_memory *memory, const struct alert *alert)
+{
+	const struct counts n = count_owed(memory, alert, true);
+
+	return n.open || n.ended ? n : count_owed(memory, alert, false);
 }
 
 /* It has only names and numbers, so it may be the value of a header. */
@@ -213,7 +250,7 @@ static char *title_of(const struct alert_order *order, const struct alert *alert
 	return strbuf_steal(&out);
 }
 
-static json_t *json_entries(const struct alert_memory *memory, const char *alert, bool open)
+static json_t *json_entries(const struct alert_memory *memory, const struct alert *alert, bool open)
 {
 	json_t *list = json_array();
 
@@ -231,11 +268,11 @@ static json_t *json_entries(const struct alert_memory *memory, const char *alert
 	return list;
 }
 
-static char *json_body(const struct alert_order *order, const char *alert, const char *title,
-		       const char *now)
+static char *json_body(const struct alert_order *order, const struct alert *alert,
+		       const char *title, const char *now)
 {
 	_cleanup_json_ json_t *json =
-		json_pack("{s:s, s:s, s:s, s:s, s:b, s:o, s:o}", "alert", alert, "machine",
+		json_pack("{s:s, s:s, s:s, s:s, s:b, s:o, s:o}", "alert", alert->name, "machine",
 			  order->machine, "time", now, "title", title, "test", order->test,
 			  "problems", json_entries(&order->memory, alert, true), "ended",
 			  json_entries(&order->memory, alert, false));
@@ -243,10 +280,9 @@ static char *json_body(const struct alert_order *order, const char *alert, const
 	return json_text(json);
 }
 
-static char *slack_body(const struct alert_order *order, const struct alert *alert,
-			const char *title)
+static char *slack_body(const struct news *news, const struct alert *alert, const char *title)
 {
-	_cleanup_free_ char *lines = lines_of(&order->memory, alert, SLACK_BYTES);
+	_cleanup_free_ char *lines = lines_of(news, alert, SLACK_BYTES);
 	_cleanup_free_ char *text =
 		*lines ? xasprintf("%s\n```\n%s```", title, lines) : xstrdup(title);
 	_cleanup_json_ json_t *json = json_pack("{s:o, s:b, s:b}", "text", json_utf8(text),
@@ -259,26 +295,31 @@ bool alert_message(const struct alert_order *order, const struct alert *alert, c
 		   struct alert_message *ret)
 {
 	_cleanup_free_ char *title = NULL;
-	struct counts n = count_owed(&order->memory, alert->name, true);
+	_cleanup_(news_clear) struct news news = { .memory = &order->memory };
+	struct counts n = { 0, 0 };
 
-	/* A program gets every row, also a folded one by itself. */
-	if (alert->format == ALERT_JSON && !n.open && !n.ended)
-		n = count_owed(&order->memory, alert->name, false);
+	if (alert->format == ALERT_JSON) {
+		n = count_rows(&order->memory, alert);
+	} else if (!alert_is_postponed(&order->memory, alert)) {
+		digest_owed(&order->memory, alert, true, &news.open);
+		digest_owed(&order->memory, alert, false, &news.ended);
+		n = (struct counts){ news.open.n_items, news.ended.n_items };
+	}
 	if (!alert->webhook || (!n.open && !n.ended && !order->test))
 		return false;
 	title = title_of(order, alert, n);
 	*ret = (struct alert_message){ .type = "application/json" };
 	switch ((enum alert_format)alert->format) {
 	case ALERT_JSON:
-		ret->body = json_body(order, alert->name, title, now);
+		ret->body = json_body(order, alert, title, now);
 		break;
 	case ALERT_SLACK:
-		ret->body = slack_body(order, alert, title);
+		ret->body = slack_body(&news, alert, title);
 		break;
 	case ALERT_NTFY:
 		ret->type = "text/plain; charset=utf-8";
 		ret->body = order->test ? xstrdup("Problems will be sent here.\n")
-					: lines_of(&order->memory, alert, NTFY_BYTES);
+					: lines_of(&news, alert, NTFY_BYTES);
 		strv_push(&ret->headers, xasprintf("Title: %s", title));
 		strv_push(&ret->headers, xasprintf("Priority: %s", n.open ? "high" : "default"));
 		break;

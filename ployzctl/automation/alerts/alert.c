@@ -5,6 +5,7 @@
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/secrets/secrets.h"
 #include "ployzctl/core/context.h"
+#include "ployzctl/core/screen.h"
 
 /* A URL in the place of the name is not printed. */
 int alert_argument(const char *name)
@@ -161,7 +162,7 @@ static int add(struct ployzctl *ctl, struct alert *alert, const struct alert_url
 	if (ctl->options.json)
 		session_json(&alert_schema, added);
 	else
-		terminal_line(stdout, "alert %s %s; to try it, run `ployzctl alert test %s`",
+		screen_result(ctl, stdout, "alert %s %s; to try it, run `ployzctl alert test %s`",
 			      added->name, exists ? "replaced" : "added", added->name);
 	return EXIT_DONE;
 }

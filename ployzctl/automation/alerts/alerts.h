@@ -14,6 +14,7 @@
 #define ALERT_REPEAT_MS (24 * 3600 * 1000)  /* interval of the reminders */
 #define ALERT_PROTECTION_MS (3 * 60 * 1000) /* interval of the plans for protected volumes */
 #define ALERT_FIREWALLS_MS (5 * 60 * 1000)  /* interval of the test of the firewalls */
+#define ALERT_QUIET_MS (5 * 60 * 1000) /* after a message to a chat, only urgent ones are sent */
 #define ALERT_RETRY_MS 5000 /* interval of the checks while a new problem cannot be confirmed */
 
 /* The result of one check. */
@@ -24,19 +25,25 @@ struct alert_findings {
 	const void *userdata;
 	bool partial;	 /* the store has not answered */
 	const char *now; /* RFC 3339; it is only shown */
+	/* As digest_brief(); may be NULL. */
+	struct problem_brief *(*brief_of)(const struct problem *problem, const void *userdata);
 };
 /* Whether the next check must test the firewalls. */
 bool alert_tests_firewalls(const struct alert_memory *memory);
 bool alert_plans_protection(const struct alert_memory *memory);
+/* Whether the problem is the errors of a site whose outage is open, or has just been sent. */
+bool alert_repeats_outage(const struct alert_memory *memory, const struct problem *problem);
 /* Updates order->memory, which then has a delivery for each target. */
 void alert_decide(struct alert_order *order, const struct alert_findings *findings);
 /* Whether the next message to the alert contains the problem. */
-bool alert_is_owed(const struct alert_problem *entry, const char *alert);
+bool alert_is_owed(const struct alert_problem *entry, const struct alert *alert);
+/* Whether that message must wait, so that a chat gets many changes in one. */
+bool alert_is_postponed(const struct alert_memory *memory, const struct alert *alert);
 /* Returns the wait after a webhook has failed that often in a row. `asked_s` is its Retry-After, or
  * 0; it has arrived `elapsed_ms` after the start of the check, from which the wait counts. */
 int64_t alert_backoff_ms(int64_t failures, int64_t asked_s, int64_t elapsed_ms);
-/* Records that the alert has received its message. */
-void alert_delivered(struct alert_memory *memory, const char *alert);
+/* Records that the alert has received its message, or that it needs none. */
+void alert_delivered(struct alert_memory *memory, const struct alert *alert, bool has_message);
 
 /* --- alert-format.c (pure) */
 

@@ -37,7 +37,16 @@ static void add(const struct listing *l, const char *object, bool protected_, ch
 		char *next)
 {
 	*array_add(l->list->items, l->list->n_items) =
-		(struct protect_item){ xstrdup(object), detail, next, protected_ };
+		(struct protect_item){ .object = xstrdup(object),
+				       .detail = detail,
+				       .next = next,
+				       .protected_ = protected_,
+				       .is_usual = protected_ };
+}
+
+static struct protect_item *last_item(const struct listing *l)
+{
+	return &l->list->items[l->list->n_items - 1];
 }
 
 static void add_gap(const struct listing *l, const char *object, const char *detail,
@@ -93,6 +102,7 @@ static void add_healing(const struct listing *l)
 					: xasprintf("to heal within seconds, run `ployzctl "
 						    "schedule rm %s` and `ployzctl protect`",
 						    row->name));
+	last_item(l)->is_usual &= schedule && schedule->on_outage;
 }
 
 static bool mounts_volume(const struct service *service)
@@ -216,20 +226,26 @@ static void add_standby(const struct listing *l, const char *object,
 	_cleanup_free_ char *age = age_of(site->taken, l->now_usec);
 	const struct head *head = snapshot_head(l->status->snapshot, site->ns)->head;
 	_cleanup_free_ char *times = pacing_text(row, head, head_volume(head, site->volume, NULL));
+	uint64_t taken_usec = 0;
 
 	if (add_stopped(l, object, row) || add_problem(l, object, PROBLEM_VOLUME_REWOUND, name) ||
 	    add_problem(l, object, PROBLEM_PAUSE_REFUSED, name) ||
 	    add_problem(l, object, PROBLEM_STANDBY_STALE, name) ||
 	    add_problem(l, object, PROBLEM_FAILOVER_REFUSED, name))
 		return;
-	if (age)
-		add(l, object, true,
-		    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age,
-			      row->name, times),
-		    failover_step(l, site));
-	else
+	if (!age || time_parse(site->taken, &taken_usec) < 0) {
 		add(l, object, false, xstrdup("it has no standby yet"),
 		    xasprintf("run `ployzctl schedule run %s`", row->name));
+		return;
+	}
+	add(l, object, true,
+	    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age, row->name,
+		      times),
+	    failover_step(l, site));
+	last_item(l)->is_usual =
+		streq(last_item(l)->next, NEXT_FAILOVER) &&
+		!pacing_delay_usec(row, head, head_volume(head, site->volume, NULL));
+	last_item(l)->age_usec = l->now_usec - MIN2(taken_usec, l->now_usec);
 }
 
 static void add_volume(const struct listing *l, const struct standby_site *site)

@@ -2,6 +2,7 @@
 #include "ployzctl/automation/protect/protect.h"
 
 #include "lib/model/recovery/offsite.h"
+#include "ployzctl/core/screen.h"
 
 #define EVERY_MIN_USEC 60000000ULL
 #define RUN_LIMIT_USEC (6 * 3600000000ULL)
@@ -33,6 +34,7 @@ static const struct config_row rows[] = {
 	OPTION("webhook", CONFIG_STRING, webhook, "URL",
 	       "also post problems there; - reads it from standard input"),
 	OPTION("format", CONFIG_STRING, format, "FORMAT", "with --webhook: json, slack or ntfy"),
+	OPTION_VERBOSE("list each volume and each step"),
 	CONFIG_END,
 };
 const struct verb_options options_protect = { rows, sizeof(struct protect_options), NULL };
@@ -89,6 +91,20 @@ static void print_costs(const struct protect_state *state, uint64_t every_usec)
 	}
 }
 
+static void print_all_costs(const struct protect_state *state, const struct schedule_choice *choice)
+{
+	if (choice->adds_heal) {
+		terminal_line(stderr, "schedule " PROTECT_HEAL
+				      " will replace the replicas of a machine that is silent for "
+				      "8 s or announces a reboot; it moves no data");
+		terminal_line(stderr,
+			      "  a replica on a machine that is only cut off then runs twice; "
+			      "`update: stop-first` prevents that for a service");
+	}
+	if (choice->standby_usec)
+		print_costs(state, choice->standby_usec);
+}
+
 static int add_schedule(struct ployzctl *ctl, const char *name, const char *command,
 			uint64_t every_usec, uint64_t outage_usec)
 {
@@ -119,16 +135,10 @@ static int confirm(const struct protect_state *state, const struct schedule_choi
 				      choice->conflict);
 	if (!choice->adds_heal && !choice->standby_usec)
 		return 0;
-	if (choice->adds_heal)
-		terminal_line(stderr, "schedule " PROTECT_HEAL
-				      " will replace the replicas of a machine that is silent for "
-				      "8 s or announces a reboot; it moves no data");
-	if (choice->adds_heal)
-		terminal_line(stderr,
-			      "  a replica on a machine that is only cut off then runs twice; "
-			      "`update: stop-first` prevents that for a service");
-	if (choice->standby_usec)
-		print_costs(state, choice->standby_usec);
+	if (screen_is_brief(state->status.ctl))
+		summary_print_costs(state, choice);
+	else
+		print_all_costs(state, choice);
 	if (session_confirm(state->status.ctl->options.yes, "Protect the cluster?",
 			    "protect the cluster", &code))
 		return 0;
@@ -259,6 +269,10 @@ static int print_list(struct ployzctl *ctl)
 		session_json(&protect_list_schema, list);
 		return 0;
 	}
+	if (screen_is_brief(ctl)) {
+		summary_print_list(list);
+		return 0;
+	}
 	print_part(list, true, "protected:");
 	print_part(list, false, "not protected:");
 	return 0;
@@ -277,6 +291,7 @@ int verb_protect(struct ployzctl *ctl, const struct command *command)
 		code = protect_state_read(ctl, &before);
 	if (code)
 		return code;
+	ctl->in_steps = !options->off;
 	choice = schedule_choice_make(&before, options->every);
 	code = options->off ? protect_off(&before) : set_up(&before, options, &choice);
 	if (code || ctl->options.dry_run)

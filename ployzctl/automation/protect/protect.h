@@ -47,6 +47,8 @@ struct protect_item {
 	char *object, *detail;
 	char *next; /* may be NULL */
 	bool protected_;
+	bool is_usual;	   /* it is protected without a caveat; not encoded */
+	uint64_t age_usec; /* of a standby; not encoded */
 };
 struct protect_list {
 	struct protect_item *items;
@@ -56,6 +58,11 @@ DEFINE_MODEL(protect_list);
 /* `problems` are those of the state's status. The caller owns the list. */
 struct protect_list *protect_list_make(const struct protect_state *state,
 				       const struct problem_list *problems, uint64_t now_usec);
+
+/* --- summary.c: the short forms, which a terminal gets without -v */
+
+void summary_print_costs(const struct protect_state *state, const struct schedule_choice *choice);
+void summary_print_list(const struct protect_list *list);
 
 /* --- off-rules.c (pure decision) */
 

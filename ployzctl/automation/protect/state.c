@@ -27,7 +27,7 @@ int protect_state_read(struct ployzctl *ctl, struct protect_state *ret)
 	int code = 0;
 
 	*status = (struct status){ .ctl = ctl, .doctor = true, .skips_firewalls = true };
-	if (status_gather(status, &failure) < 0)
+	if (status_gather_settled(status, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (status->snapshot->mirror)
 		error = "the store does not answer";

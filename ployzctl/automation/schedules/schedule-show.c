@@ -3,8 +3,6 @@
 #include "ployzctl/automation/schedules/schedules.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
-#define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,=@%+"
-
 /* Returns the command as it is typed in a shell. The caller owns the text. */
 static char *command_text(const struct timetable_row *row)
 {
@@ -13,15 +11,9 @@ static char *command_text(const struct timetable_row *row)
 	if (row->job)
 		return xstrdup("(job)");
 	for (char **word = row->stored->command; *word; word++) {
-		const bool plain = **word && !(*word)[strspn(*word, PLAIN_BYTES)];
+		_cleanup_free_ char *quoted = str_quote(*word);
 
-		strbuf_printf(&text, "%s%s", text.size ? " " : "", plain ? "" : "'");
-		for (const char *at = *word; *at; at++)
-			if (*at == '\'')
-				strbuf_puts(&text, "'\\''");
-			else
-				strbuf_add(&text, at, 1);
-		strbuf_puts(&text, plain ? "" : "'");
+		strbuf_printf(&text, "%s%s", text.size ? " " : "", quoted);
 	}
 	return strbuf_steal(&text);
 }

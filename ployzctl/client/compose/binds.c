@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "lib/model/rules/mounts.h"
+#include "ployzctl/client/compose/remark.h"
 
 #define AS_FILES "/files"
 #define AS_EMPTY "/empty"
@@ -74,11 +75,10 @@ static const char *label_of(const struct compose *c, const char *path)
 
 static const char *import_command(const struct compose *c, const char *path)
 {
-	const char *shown = compose_relative(c, c->cwd, path);
-	const char *quote = strpbrk(shown, " ;&|<>()$*?\"") ? "'" : "";
+	_cleanup_free_ char *word = str_quote(compose_relative(c, c->cwd, path));
 
-	return compose_print(c, "`ployzctl volume import %s/%s -f %s%s%s`", c->ns,
-			     compose_name(c, label_of(c, path)), quote, shown, quote);
+	return compose_print(c, "`ployzctl volume import %s/%s -f %s`", c->ns,
+			     compose_name(c, label_of(c, path)), word);
 }
 
 /* In a volume, source code would hide that of every later build. */
@@ -310,13 +310,15 @@ static void warn_of_folders(const struct mounting *m)
 {
 	struct compose *c = m->compose;
 	const struct node *first = node_item(m->folders, 0);
+	_cleanup_free_ char *target = first ? xasprintf("%s/%s", c->ns, first->text) : NULL;
+	_cleanup_free_ char *word = first ? str_quote(target) : NULL;
 
 	if (first)
 		compose_warn(
 			c, first,
 			"files that you put into %s never reach the service, and its files never "
-			"appear there; copy them, as in `ployzctl cp FILE %s/%s`",
-			compose_enumerate(c, m->folders), c->ns, first->text);
+			"appear there; copy them, as in `ployzctl cp FILE %s`",
+			compose_enumerate(c, m->folders), word);
 }
 
 /* Docker would put a directory in place of an absent socket or file too, which helps nobody. */
@@ -338,8 +340,11 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 	if (streq(path, "/etc/localtime") || streq(path, "/etc/timezone")) {
 		const bool has_zone = *(compose_text(s->from, "environment/TZ") ?: "");
 
-		compose_note(s->compose, mount, "%s is not mounted; %s", path,
-			     has_zone ? "TZ applies" : "set TZ under `environment`");
+		remark_add(s->compose, mount,
+			   has_zone || streq(path, "/etc/timezone") ? REMARK_MINOR_NOTE
+								    : REMARK_NOTE,
+			   "%s is not mounted; %s", path,
+			   has_zone ? "TZ applies" : "set TZ under `environment`");
 		return;
 	}
 	if (!kind)

@@ -8,18 +8,13 @@
 
 #include "lib/crypto/secret.h"
 #include "lib/model/manifest/compose-name.h"
+#include "ployzctl/client/compose/remark.h"
 
 #define REMARKS_MAX 10000
 #define MESSAGE_MAX 1000 /* bytes */
 #define READ_MAX ((size_t)16 << 20)
 #define READ_MIN 1024 /* what opening a file counts for */
 #define ENUMERATED_MAX 8
-
-struct first_remark {
-	const char *line; /* with the position of its first occurrence */
-	const char *key;  /* in `remarks` */
-	size_t others;
-};
 
 void compose_init(struct compose *c, const struct compose_options *options)
 {
@@ -51,8 +46,6 @@ void compose_clear(struct compose *c)
 	json_decref(c->uses);
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
-	map_clear(&c->warnings, NULL);
-	map_clear(&c->notes, NULL);
 	map_clear(&c->places, NULL);
 	map_clear(&c->firsts, free);
 	map_clear(&c->sources, NULL);
@@ -83,33 +76,42 @@ static void _printf_(3, 0)
 	map_put(&c->errors, line, c);
 }
 
-static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, bool warns,
-				      const char *format, va_list args)
+static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at,
+				      enum remark_level level, const char *format, va_list args)
 {
-	_cleanup_free_ char *text = text_of(warns ? "warning: " : "note: ", format, args),
-			    *line = line_of(at, text);
-	struct first_remark *first = map_get(&c->firsts, text);
+	_cleanup_free_ char *text =
+		text_of(remark_warns(level) ? "warning: " : "note: ", format, args);
+	_cleanup_free_ char *line = line_of(at, text);
+	struct remark *remark = map_get(&c->firsts, text);
 
 	if (map_put(&c->places, line, c))
 		return;
-	if (first) {
-		map_remove(&c->remarks, first->key);
-		map_remove(&c->warnings, first->key);
-		map_remove(&c->notes, first->key);
-		first->others++;
-		first->key = compose_print(c, "%s (and in %zu other place%s)", first->line,
-					   first->others, first->others == 1 ? "" : "s");
+	if (remark) {
+		map_remove(&c->remarks, remark->key);
+		remark->others++;
+		remark->key = compose_print(c, "%s (and in %zu other place%s)", remark->first,
+					    remark->others, remark->others == 1 ? "" : "s");
 	} else {
-		first = xcalloc(1, sizeof(*first));
-		first->key = first->line = document_keep(c->document, steal(line));
-		map_put(&c->firsts, text, first);
+		remark = xmalloc(sizeof(*remark));
+		*remark = (struct remark){ .level = level,
+					   .file = at->file,
+					   .line = at->line,
+					   .position_bytes = strlen(line) - strlen(text) };
+		remark->key = remark->first = document_keep(c->document, steal(line));
+		map_put(&c->firsts, text, remark);
 	}
-	map_put(&c->remarks, first->key, c);
-	if (warns)
-		map_put(&c->warnings, first->key, c);
-	else
-		map_put(&c->notes, first->key,
-			(char *)first->key + strlen(first->line) - strlen(text));
+	map_put(&c->remarks, remark->key, remark);
+}
+
+void remark_add(struct compose *c, const struct node *at, enum remark_level level,
+		const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	if (!compose_is_full(c, at))
+		add_remark(c, at, level, format, args);
+	va_end(args);
 }
 
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)
@@ -128,7 +130,7 @@ void compose_note(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		add_remark(c, at, false, format, args);
+		add_remark(c, at, REMARK_MINOR_NOTE, format, args);
 	va_end(args);
 }
 
@@ -138,7 +140,7 @@ void compose_warn(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		add_remark(c, at, true, format, args);
+		add_remark(c, at, REMARK_WARNING, format, args);
 	va_end(args);
 }
 
@@ -156,6 +158,17 @@ char **compose_lines(const struct map *messages)
 		lines[count++] = xstrdup(item->key);
 	qsort(lines, count, sizeof(*lines), by_position);
 	return lines;
+}
+
+char **remark_warnings(const struct compose *c)
+{
+	_cleanup_(strv_freep) char **lines = compose_lines(&c->remarks);
+	char **warnings = NULL;
+
+	for (char **line = lines; *line; line++)
+		if (remark_warns(((const struct remark *)map_get(&c->remarks, *line))->level))
+			strv_push(&warnings, xstrdup(*line));
+	return warnings;
 }
 
 const struct service *compose_committed(const struct compose *c, const struct node *service)

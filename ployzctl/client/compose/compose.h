@@ -105,10 +105,8 @@ struct compose {
 	struct node *origin; /* the position of what is in no file */
 	const char *cwd, *directory;
 	struct map errors, remarks; /* their keys are the lines to print */
-	struct map warnings;	    /* the remarks that are warnings */
-	struct map notes;	    /* the others: line → its text after the position */
 	struct map places;	    /* every remark with its position, also if it is not printed */
-	struct map firsts;	    /* the text of a remark → struct first_remark */
+	struct map firsts;	    /* the text of a remark → struct remark */
 	struct compose_usage usage;
 	struct map sources;	 /* path → the root of a Compose file as it was read */
 	struct map confidential; /* the keys are the paths of env files and secrets */

@@ -1,6 +1,8 @@
 /* Reads env files. No message quotes a line, which may hold a password. */
 #include "ployzctl/client/compose/dotenv.h"
 
+#include "ployzctl/client/compose/remark.h"
+
 #include <ctype.h>
 
 #include "lib/base/terminal.h"
@@ -242,8 +244,8 @@ static int parse(const char *name, const char *bytes, size_t size,
 			      "whole value, in single quotes if a `$` is text");
 	NODE_EACH (value, scope.values)
 		pairs_add(variables, value->key, value->text);
-	warnings = compose_lines(&c.warnings);
-	for (char **line = warnings; rules && *line; line++)
+	warnings = remark_warnings(&c);
+	for (char **line = warnings; rules && line && *line; line++)
 		terminal_line(stderr, "%s", *line);
 	errors = compose_lines(&c.errors);
 	return *errors ? failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s", *errors) : 0;

@@ -1,6 +1,7 @@
 /* Copies the project's files, secrets and configs into the `files` of a manifest. */
 #include "lib/model/cluster/secret.h"
 #include "ployzctl/client/compose/keeping.h"
+#include "ployzctl/client/compose/remark.h"
 #include "ployzctl/core/key-files.h"
 
 #include <fnmatch.h>
@@ -268,8 +269,8 @@ static struct node *secret_of(struct compose *c, const struct node *secret, cons
 	struct node *file = NULL;
 
 	if (line && (!str_starts(bytes, line) || memchr(bytes, '\r', size))) {
-		compose_note(c, path,
-			     "the secret is stored as one line of UTF-8, without its line end");
+		remark_add(c, path, REMARK_NOTE,
+			   "the secret is stored as one line of UTF-8, without its line end");
 		value = line;
 	}
 	file = sealing_add(c, secret, label, value, value == bytes ? size : strlen(value));

@@ -4,6 +4,8 @@
  * service, so a volume with the data of another service stays on one machine. */
 #include "ployzctl/client/compose/compose.h"
 
+#include "ployzctl/client/compose/remark.h"
+
 static bool is_global(const struct node *service)
 {
 	return streq(compose_text(service, "replicas"), "global");
@@ -70,7 +72,8 @@ static void settle_own_volume(struct compose *c, struct node *volume, const stru
 {
 	if (!record || record->mode == VOLUME_SHARED) {
 		compose_put(volume, "mode", volume, "shared");
-		compose_note(c, global->mount, "each machine has its own volume %s", volume->key);
+		remark_add(c, global->mount, REMARK_NOTE, "each machine has its own volume %s",
+			   volume->key);
 		return;
 	}
 	if (global->writes)

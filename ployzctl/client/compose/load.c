@@ -1,6 +1,7 @@
 /* Finds the files of a project and combines them, with `include`, `extends`, env files and
  * profiles. */
 #include "ployzctl/client/compose/keeping.h"
+#include "ployzctl/client/compose/remark.h"
 
 #include <ctype.h>
 #include <sys/stat.h>
@@ -345,8 +346,9 @@ static struct node *find_files(struct compose *c, const struct variables *scope)
 		directory = compose_path(c, directory, "..");
 	other = find_in(c, directory, ".override");
 	if (files->count == 1 && other)
-		compose_note(c, c->origin, "%s is not read, because another file was named",
-			     compose_relative(c, c->cwd, other));
+		remark_add(c, c->origin, REMARK_NOTE,
+			   "%s is not read, because another file was named",
+			   compose_relative(c, c->cwd, other));
 	if (files->count)
 		return files;
 	files = paths_of(c, (char *[]){ (char *)find_in(c, directory, ""), (char *)other, NULL });
@@ -410,8 +412,9 @@ static void select_services(const struct part *part, struct node *root)
 			read_files(part, service, "env_file", "environment");
 			read_files(part, service, "label_file", "labels");
 		} else {
-			compose_note(c, service, "service %s is left out without `--profile %s`",
-				     service->key, node_get(service, "profiles")->items[0]->text);
+			remark_add(c, service, REMARK_NOTE,
+				   "service %s is left out without `--profile %s`", service->key,
+				   node_get(service, "profiles")->items[0]->text);
 			service->tag = NODE_RESET;
 		}
 	node_prune(root);

@@ -1,5 +1,6 @@
 /* Decides what each mount becomes: a volume or a tmpfs, or what binds.c makes of a path. */
 #include "ployzctl/client/compose/mounts.h"
+#include "ployzctl/client/compose/remark.h"
 
 #define TMPFS_SIZE "1G"
 
@@ -61,12 +62,12 @@ static void take_tmpfs_volume(const struct mounting *m, const struct compose_ser
 						    compose_text(mount, "target"), options,
 						    strstr(options, "noexec") ? "" : ",exec",
 						    compose_is(mount, "read_only") ? ",ro" : "")));
-	compose_note(c, volume,
-		     "volume %s becomes a tmpfs with nosuid, which begins empty at every start; "
-		     "with runc "
-		     "before 1.1.8, it can get the mode of its mount point, so add `uid=` to `o` "
-		     "for a user other than root",
-		     volume->key);
+	remark_add(c, volume, REMARK_NOTE,
+		   "volume %s becomes a tmpfs with nosuid, which begins empty at every start; "
+		   "with runc "
+		   "before 1.1.8, it can get the mode of its mount point, so add `uid=` to `o` "
+		   "for a user other than root",
+		   volume->key);
 }
 
 /* --- volumes */

@@ -1,6 +1,8 @@
 /* Translates the networks of a project, which become the one network of its namespace. */
 #include "ployzctl/client/compose/compose.h"
 
+#include "ployzctl/client/compose/remark.h"
+
 #define ADDRESS_BYTES "0123456789."
 
 static bool is_internal(const struct node *network)
@@ -32,6 +34,8 @@ void networks_translate(const struct compose_service *s)
 	if (streq(node_text(mode), "host")) {
 		compose_put(s->to, "host_network", mode, "true");
 		compose_put(s->to, "update", mode, "stop-first");
+		compose_note(s->compose, mode,
+			     "a service on the host's network also resolves the other services");
 	} else if (streq(node_text(mode), "none")) {
 		compose_put(s->to, "network", mode, "none");
 	} else if (mode && !strv_contains(usual, mode->text)) {
@@ -55,6 +59,34 @@ static bool is_restriction(const struct node *option)
 		return false;
 	return strstr(option->key, "host_binding") ||
 	       (strstr(option->key, ".enable_i") && node_boolean(option) == 0);
+}
+
+static bool is_on(const struct node *service, const char *network)
+{
+	const struct node *networks = node_get(service, "networks");
+
+	return node_item(networks, 0) ? node_get(networks, network) != NULL
+				      : streq(network, "default");
+}
+
+static bool share_network(const struct node *a, const struct node *b)
+{
+	NODE_EACH (network, node_get(a, "networks"))
+		if (is_on(b, network->key))
+			return true;
+	return is_on(a, "default") && is_on(b, "default");
+}
+
+/* Whether two services that are deployed could not reach each other under Compose. */
+static bool separates_services(const struct compose *c)
+{
+	const struct node *services = node_get(c->project, "services");
+
+	NODE_EACH (a, services)
+		NODE_EACH (b, services)
+			if (!proxies_is_one(a) && !proxies_is_one(b) && !share_network(a, b))
+				return true;
+	return false;
 }
 
 static void check_definitions(struct compose *c)
@@ -89,10 +121,11 @@ static void check_definitions(struct compose *c)
 				      driver->text);
 	}
 	if (used->count > 1)
-		compose_warn(c, defined ?: used,
-			     "the %zu networks become one, so their separation is lost: every "
-			     "service of the namespace can reach every other",
-			     used->count);
+		remark_add(c, defined ?: used,
+			   separates_services(c) ? REMARK_WARNING : REMARK_MINOR_WARNING,
+			   "the %zu networks become one, so their separation is lost: every "
+			   "service of the namespace can reach every other",
+			   used->count);
 }
 
 /* --- fixed addresses */

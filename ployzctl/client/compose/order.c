@@ -1,6 +1,8 @@
 /* Translates how services refer to each other: their names, and the order of their starts. */
 #include "ployzctl/client/compose/compose.h"
 
+#include "ployzctl/client/compose/remark.h"
+
 #include <ctype.h>
 
 static struct compose_service find(struct compose *c, const char *name)
@@ -296,10 +298,10 @@ void order_finish(struct compose *c)
 			     "depends on it: %s; `restart: false` under a dependency prevents that",
 			     compose_enumerate(c, followers.replaced));
 	if (followers.kept->count)
-		compose_note(c, followers.kept->items[0],
-			     "if a service gets a new address, these dependents keep "
-			     "running, because they would pause: %s; for one that resolves names "
-			     "only when it starts, write `restart: true` under the dependency in "
-			     "`depends_on`",
-			     compose_enumerate(c, followers.kept));
+		remark_add(c, followers.kept->items[0], REMARK_NOTE,
+			   "if a service gets a new address, these dependents keep "
+			   "running, because they would pause: %s; for one that resolves names "
+			   "only when it starts, write `restart: true` under the dependency in "
+			   "`depends_on`",
+			   compose_enumerate(c, followers.kept));
 }

@@ -1,5 +1,6 @@
 /* Decides whether a published port becomes a route of every gateway, or a port of one machine. */
 #include "ployzctl/client/compose/ports.h"
+#include "ployzctl/client/compose/remark.h"
 
 /* Databases, caches and queues, which often trust whoever can connect. */
 static char *const private_ports[] = { "1433", "1521",	"2181",	 "2379",  "3306", "4222",
@@ -298,8 +299,8 @@ static void take_port(const struct compose_service *s, const struct node *port)
 		return;
 	}
 	if (strchr(range, '-'))
-		compose_note(s->compose, port, "of the range %s, only the first port is used",
-			     range);
+		remark_add(s->compose, port, REMARK_NOTE,
+			   "of the range %s, only the first port is used", range);
 	if (!*number || streq(number, "0"))
 		compose_warn(
 			s->compose, port,

@@ -1,6 +1,7 @@
 /* Replaces the proxies that configure themselves from one engine with routes: Traefik, nginx-proxy
  * and caddy-docker-proxy. */
 #include "ployzctl/client/compose/ports.h"
+#include "ployzctl/client/compose/remark.h"
 
 #include <ctype.h>
 
@@ -131,7 +132,8 @@ static void take_caddy(const struct compose_service *s, const struct node *label
 		if (!*directive)
 			take_caddy_site(s, labels, label);
 		else if (streq(directive, "encode") || streq(directive, "log"))
-			compose_note(s->compose, label, "Caddy's `%s` has no effect", directive);
+			remark_add(s->compose, label, REMARK_NOTE, "Caddy's `%s` has no effect",
+				   directive);
 		else
 			compose_error(s->compose, label,
 				      "cannot translate Caddy's `%s`; " COMPOSE_NEXT_ROUTES

@@ -1,5 +1,6 @@
 /* Translates how a service runs: its restarts, health check, limits, placement and confinement. */
 #include "ployzctl/client/compose/ports.h"
+#include "ployzctl/client/compose/remark.h"
 
 #define SECOND_USEC 1000000ULL
 #define HOUR_USEC (3600 * SECOND_USEC)
@@ -333,8 +334,8 @@ static void take_logging(const struct compose_service *s)
 			compose_put(s->to, "resources/log", option,
 				    document_keep(c->document, size_format(bytes)));
 		} else if (!streq(option->key, "max-file")) {
-			compose_note(c, option, "the logging option `%s` has no effect",
-				     option->key);
+			remark_add(c, option, REMARK_NOTE, "the logging option `%s` has no effect",
+				   option->key);
 		}
 }
 

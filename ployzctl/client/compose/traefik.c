@@ -1,5 +1,6 @@
 /* Makes routes from the labels for Traefik. What may restrict access is translated or refused. */
 #include "ployzctl/client/compose/ports.h"
+#include "ployzctl/client/compose/remark.h"
 
 #include <ctype.h>
 
@@ -184,8 +185,8 @@ static void take_compress(struct router *r, const struct node *kind)
 
 	if (node_get(kind, "includedcontenttypes") ||
 	    (excluded && !streq(excluded, "text/event-stream"))) {
-		compose_note(r->compose, kind,
-			     "the middleware `compress` has no effect with its own list of types");
+		remark_add(r->compose, kind, REMARK_NOTE,
+			   "the middleware `compress` has no effect with its own list of types");
 		return;
 	}
 	r->compress |= node_boolean(kind) != 0;
@@ -211,7 +212,8 @@ static void take_middleware(struct router *r, const struct node *kind)
 	} else if (streq(kind->key, "compress")) {
 		take_compress(r, kind);
 	} else if (streq(kind->key, "retry")) {
-		compose_note(r->compose, kind, "the middleware `%s` has no effect", kind->key);
+		remark_add(r->compose, kind, REMARK_NOTE, "the middleware `%s` has no effect",
+			   kind->key);
 	} else if (streq(kind->key, "headers")) {
 		NODE_EACH (header, kind)
 			if (streq(header->key, "stsseconds"))
@@ -451,8 +453,8 @@ void traefik_translate(const struct compose_service *s, const struct node *all)
 	    compose_at(all, "options/providers/swarm/constraints"))
 		refuse(s->compose, own->items[0], "option", "constraints");
 	if (enable && boolean_parse(enable->text) <= 0) {
-		compose_note(s->compose, own->items[0],
-			     "the labels make no route without traefik.enable=true");
+		remark_add(s->compose, own->items[0], REMARK_NOTE,
+			   "the labels make no route without traefik.enable=true");
 		return;
 	}
 	NODE_EACH (section, own)

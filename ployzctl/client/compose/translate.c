@@ -5,6 +5,7 @@
 
 #include "lib/model/manifest/derived.h"
 #include "lib/model/rules/mounts.h"
+#include "ployzctl/client/compose/remark.h"
 
 #include <ctype.h>
 
@@ -239,11 +240,10 @@ static void settle_mounts(const struct compose_service *s, struct map *writers)
 		if (volume && volume->type == NODE_MAP && !node_get(volume, "mode") &&
 		    (replicated || (other && other != s->to))) {
 			compose_put(volume, "mode", volume, "colocated");
-			compose_note(
-				c, mount,
-				"volume %s has several writers; they run on one machine, and a "
-				"service with one replica stops before it is replaced",
-				volume->key);
+			remark_add(c, mount, REMARK_NOTE,
+				   "volume %s has several writers; they run on one machine, and a "
+				   "service with one replica stops before it is replaced",
+				   volume->key);
 		}
 		settle_update(s, mount, volume, replicated);
 	}
@@ -287,8 +287,8 @@ static void report_proxy(struct compose *c, const struct node *service)
 			     "not watch the engine",
 			     service->key);
 	else
-		compose_note(c, service, "service %s is left out: the gateway does its work",
-			     service->key);
+		remark_add(c, service, REMARK_NOTE,
+			   "service %s is left out: the gateway does its work", service->key);
 }
 
 void translate_project(struct compose *c)

@@ -3,6 +3,7 @@
  * Only the copies that were named are deleted, and agentd refuses one that has changed since, or
  * that a head still names. The exception is what services write while `ns rm` stops them. */
 #include "ployzctl/client/copies/selection.h"
+#include "ployzctl/core/screen.h"
 
 #define REMOVE_POLL_USEC 100000ull
 
@@ -188,7 +189,7 @@ static int delete_copy(const struct deletion *deletion, const struct inventory_i
 	if (r == 0 && ctl->options.json)
 		session_json_value(json_pack("{s:o}", "deleted", inventory_json(item)));
 	else if (r == 0)
-		terminal_line(stdout, "deleted %s", text);
+		screen_result(ctl, stdout, "deleted %s", text);
 	if (!failure_is_set(&failure))
 		return r == 0 ? EXIT_DONE : EXIT_INTERRUPTED;
 	if (failure.code == FAILURE_STALE)

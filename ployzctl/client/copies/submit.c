@@ -22,7 +22,7 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 	request->deploy = id;
 	request->from = (char *)ctl->machine;
 	if (!ctl->options.json)
-		terminal_line(stderr, "%s %s",
+		screen_result(ctl, stderr, "%s %s",
 			      outcome_noun(stderr, subject == SUBJECT_VOLUME_SNAPSHOT
 							   ? VERB_SNAPSHOT
 							   : NULL),

@@ -3,22 +3,25 @@
 #define PLOYZ_PLOYZCTL_BRIEF_H
 
 #include "ployzctl/client/deploy/deploy.h"
-
-static inline bool brief_is_for_people(const struct ployzctl *ctl)
-{
-	return fit_is_screen(stdout) && fit_is_screen(stderr) && !ctl->options.verbose;
-}
+#include "ployzctl/core/screen.h"
 
 /* A dry run exists to show the whole plan. */
 static inline bool brief_is_wanted(const struct ployzctl *ctl)
 {
-	return brief_is_for_people(ctl) && !ctl->options.dry_run;
+	return screen_is_brief(ctl) && !ctl->options.dry_run;
 }
 
 /* --- tree.c (pure) */
 
 /* Like tree_plan(), with only the changes and the warnings. */
 char **tree_brief(const struct plan *plan);
+/* Returns those warnings, which the caller owns. */
+char **tree_warnings(const struct plan *plan);
+
+/* --- moves.c */
+
+/* Like moves_print(), without the sizes. */
+void moves_warn(const struct moves *moves, FILE *to);
 
 /* --- written-keys.c (pure) */
 
@@ -31,8 +34,9 @@ struct plan plan_as_written(const struct plan *plan, const struct node *project,
 /* --- live.c */
 
 /* Makes an animated display leave out the phases, and keep containers' output in its block.
- * `absent` is that of struct follow_options. */
-void live_abridge(struct live *live, char *const *absent);
+ * `absent` is that of struct follow_options. For a step of another command, the notes stay in the
+ * block too, unless they are warnings. */
+void live_abridge(struct live *live, char *const *absent, bool is_step);
 /* Erases the block of such a display, which must be the last output. After a failure that does not
  * quote a container, the last lines of output stay. */
 void live_collapse(struct live *live, const struct deploy *record);
@@ -43,7 +47,8 @@ void live_collapse(struct live *live, const struct deploy *record);
 const char *outcome_noun(FILE *to, const char *verb);
 /* Whether the deploy has committed, and lacks only the clean-up on machines in `absent`. */
 bool outcome_awaits(const struct deploy *record, char *const *absent);
-/* Like outcome_report(), but it does not report such a clean-up. */
+/* Like outcome_report(), but it does not report such a clean-up. If `to` is NULL, it does not
+ * report a success either. */
 int outcome_report_brief(FILE *to, const struct deploy *record, char *const *absent);
 
 /* --- ending.c */
@@ -51,5 +56,8 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
 /* Prints the last lines of a committed deploy on a terminal: the clean-up that awaits `absent`,
  * whether a failover has brought the site back, and the URLs. */
 void ending_print(const struct deploy_task *task, const struct deploy *record, char *const *absent);
+/* Waits some seconds for the namespace of a committed failover. Returns the reasons why it may
+ * still be down, which the caller owns. Those of a step leave out the DNS records. */
+char **ending_await_recovery(const struct deploy_task *task);
 
 #endif

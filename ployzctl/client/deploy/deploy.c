@@ -7,15 +7,25 @@
 #include "ployzctl/client/deploy/brief.h"
 #include "ployzctl/core/older.h"
 
+static void print_warnings(const struct plan *plan)
+{
+	_cleanup_(strv_freep) char **warnings = tree_warnings(plan);
+
+	for (char **warning = warnings; warning && *warning; warning++)
+		terminal_line(stderr, "warning: namespace %s: %s", plan->ns, *warning);
+}
+
 /* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(differences_clear) struct differences written = { NULL, 0 };
 	struct plan shown = *plan;
 
+	if (task->is_step && task->failover)
+		print_warnings(plan);
 	if (task->ctl->options.json || task->is_step)
 		return;
-	if (brief_is_for_people(task->ctl) && (task->written || !task->source))
+	if (screen_is_brief(task->ctl) && (task->written || !task->source))
 		shown = plan_as_written(plan, task->written, &written);
 	if (brief_is_wanted(task->ctl)) {
 		_cleanup_(strv_freep) char **lines = tree_brief(&shown);
@@ -144,6 +154,8 @@ int deploy_task_measure(struct deploy_task *task)
 	task->n_copies = moves_count(moves);
 	if (ctl->options.dry_run)
 		moves_show(ctl, moves);
+	else if (screen_is_step(ctl))
+		moves_warn(moves, stderr);
 	else if (!ctl->options.json)
 		moves_print(moves, stderr);
 	return 0;
@@ -227,7 +239,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 	};
 
 	if (!ctl->options.json)
-		terminal_line(stderr, "deploy %s", deploy);
+		screen_result(ctl, stderr, "deploy %s", deploy);
 	snprintf(task->deploy, sizeof(task->deploy), "%s", deploy);
 	return follow_submit(ctl, &options, ret_record);
 }

@@ -335,7 +335,7 @@ struct deploy_task {
 	int64_t plan_seq;
 	char *digest;		/* of the only plan that may be executed; NULL: any */
 	struct waiting *replan; /* see struct follow_options */
-	bool is_step; /* of a rehearsal, which prints neither its plan nor its addresses */
+	bool is_step; /* of another command, so it prints neither its plan nor its addresses */
 	bool unnamed; /* the manifest is that of a Compose project without `name` */
 
 	struct plan *plan; /* from deploy_task_plan() */

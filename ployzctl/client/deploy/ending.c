@@ -187,7 +187,8 @@ static void check_routes(const struct deploy_task *task, const struct snapshot *
 	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 
-	hosts_look_up(&own, &addresses);
+	if (!task->is_step)
+		hosts_look_up(&own, &addresses);
 	if (addresses.unanswered)
 		strv_push(doubts, xasprintf("this computer's resolver does not answer for %zu of "
 					    "the hosts; check their DNS records",
@@ -264,19 +265,26 @@ static void add_migrations(const struct deploy_task *task, char ***doubts)
 	}
 }
 
-static void print_verdict(const struct deploy_task *task, const char *noun)
+char **ending_await_recovery(const struct deploy_task *task)
 {
 	const uint64_t end_usec = boot_now_usec() + RECOVERY_USEC;
-	_cleanup_(strv_freep) char **doubts = find_doubts(task);
+	char **doubts = find_doubts(task);
 
 	while (doubts && boot_now_usec() < end_usec &&
 	       await_pause(task->ctl, RECOVERY_POLL_USEC) == 0) {
 		strv_free(doubts);
 		doubts = find_doubts(task);
 	}
+	add_migrations(task, &doubts);
+	return doubts;
+}
+
+static void print_verdict(const struct deploy_task *task, const char *noun)
+{
+	_cleanup_(strv_freep) char **doubts = ending_await_recovery(task);
+
 	if (task->ctl->ended)
 		return;
-	add_migrations(task, &doubts);
 	note_routes_without_host(task);
 	if (!doubts) {
 		terminal_line(stdout, "%s %s is back: every service has a ready replica", noun,

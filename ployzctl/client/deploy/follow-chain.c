@@ -94,7 +94,7 @@ static void follow_restart(struct follow_chain *chain, const char *id,
 	};
 	struct follow *follow = NULL;
 
-	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
+	screen_result(ctl, stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
 	follow = follow_submit_or_attach(ctl, &options, on_restarted, chain);
 	*array_add(chain->restarts, chain->n_restarts) = follow;
 	if (!chain->shared)

@@ -99,7 +99,9 @@ static void finish_record(struct follow *f, const struct deploy *ended)
 		live_collapse(f->live, record);
 		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
 	}
-	if (f->report && (brief_is_wanted(f->ctl) || outcome_awaits(record, f->absent)))
+	if (f->report && screen_is_step(f->ctl))
+		code = outcome_report_brief(NULL, record, f->absent);
+	else if (f->report && (brief_is_wanted(f->ctl) || outcome_awaits(record, f->absent)))
 		code = outcome_report_brief(json ? stderr : stdout, record, f->absent);
 	else if (f->report)
 		code = outcome_report(json ? stderr : stdout, record, f->verbose);
@@ -546,7 +548,7 @@ static void open_display(struct follow *f, bool plan)
 		return;
 	f->live = live_new(stderr, animated, plan);
 	if (brief_is_wanted(f->ctl))
-		live_abridge(f->live, f->absent);
+		live_abridge(f->live, f->absent, screen_is_step(f->ctl));
 	if (f->shared)
 		live_label(f->live, f->ns);
 	if (animated)

@@ -21,7 +21,7 @@ struct live_slot {
 struct live {
 	FILE *to;
 	bool animated;
-	bool brief;
+	bool brief, is_step;
 	char *const *absent;
 	char **tail;	   /* with `brief`: the last lines of containers' output */
 	bool plan;	   /* print the plan when it arrives */
@@ -29,9 +29,8 @@ struct live {
 	struct live_slot *slots;
 	size_t n_slots;
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
-	char *pull;	      /* the most recent progress line of an image or a volume */
+	char *pull;	      /* the last progress line of an image, a volume or a step */
 	struct map paces;     /* maps an activity to its struct live_throttle */
-	struct map sent;      /* maps a volume to the int64_t bytes of its finished passes */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -51,9 +50,10 @@ void live_label(struct live *live, const char *label)
 	live->label = label;
 }
 
-void live_abridge(struct live *live, char *const *absent)
+void live_abridge(struct live *live, char *const *absent, bool is_step)
 {
 	live->absent = absent;
+	live->is_step = is_step;
 	live->brief = live->animated;
 }
 
@@ -294,27 +294,6 @@ static bool pull_changed(struct live *live, const struct progress *p)
 	return false;
 }
 
-/* Returns the line for all passes of a volume after the final one, and otherwise NULL. */
-static char *sum_passes(struct live *live, const struct progress *p)
-{
-	const char *volume = p->volume ?: "?";
-	int64_t *bytes = map_get(&live->sent, volume);
-	_cleanup_free_ char *size = NULL, *line = NULL;
-
-	if (!bytes) {
-		bytes = xcalloc(1, sizeof(*bytes));
-		map_put(&live->sent, volume, bytes);
-	}
-	*bytes += p->done_bytes;
-	if (!p->message)
-		return NULL;
-	size = size_human((uint64_t)*bytes);
-	*bytes = 0;
-	line = xasprintf("volume %s to %s: sent %s in %lld pass%s", volume, p->machine ?: "?", size,
-			 (long long)p->pass, p->pass == 1 ? "" : "es");
-	return terminal_text(line);
-}
-
 /* On a terminal, a running pass is shown in the block. */
 static bool copy_changed(struct live *live, const struct progress *p)
 {
@@ -377,12 +356,8 @@ static void show(struct live *live, const struct progress *p)
 	}
 	if (p->kind == PROGRESS_PULL && !pull_changed(live, p))
 		return;
-	if (p->kind == PROGRESS_COPY && !copy_changed(live, p))
+	if (p->kind == PROGRESS_COPY && (!copy_changed(live, p) || live->brief))
 		return;
-	if (p->kind == PROGRESS_COPY && live->brief) {
-		free(line);
-		line = sum_passes(live, p);
-	}
 	if (p->kind == PROGRESS_NOTE && !is_due(live, p))
 		return;
 	if (p->kind == PROGRESS_PHASE && !deploy_phase_is_end((enum deploy_phase)p->phase))
@@ -391,6 +366,12 @@ static void show(struct live *live, const struct progress *p)
 		return;
 	if (live->brief && is_output(p)) {
 		add_to_tail(live, line);
+		return;
+	}
+	if (live->brief && live->is_step && !str_starts(line, "warning")) {
+		free(live->pull);
+		live->pull = steal(line);
+		live_tick(live);
 		return;
 	}
 	/* After `deploy attach`, the elapsed time is unknown until leased reports it. */
@@ -464,7 +445,6 @@ void live_free(struct live *live)
 	free(live->slots);
 	strv_free(live->tail);
 	map_clear(&live->paces, free);
-	map_clear(&live->sent, free);
 	pairs_free(&live->reasons);
 	free(live->pull);
 	free(live);

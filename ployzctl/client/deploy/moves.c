@@ -1,6 +1,6 @@
 /* Measures the volumes that a plan copies, checks that they can be copied, and describes that. */
 #include "lib/model/rules/move-check.h"
-#include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/client/deploy/brief.h"
 
 #define MEASURE_POLL_USEC 250000ull
 
@@ -242,24 +242,38 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 		size, (unsigned long long)known(copy->files), copy->files == 1 ? "" : "s", space);
 }
 
+static void print_caveats(const struct moves *moves, size_t index, FILE *to)
+{
+	_cleanup_free_ char *warning = move_unverified(&moves->surveys[index]);
+	_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[index]);
+	_cleanup_free_ char *little_room = move_room_warning(moves->surveys, moves->count, index);
+
+	for (char **note = notes; note && *note; note++)
+		terminal_line(to, "%s", *note);
+	if (warning)
+		terminal_line(to, "warning: %s", warning);
+	if (little_room)
+		terminal_line(to, "warning: %s", little_room);
+}
+
 void moves_print(const struct moves *moves, FILE *to)
 {
 	_cleanup_free_ char *pause = move_pause_text(moves->surveys, moves->count);
 
 	for (size_t i = 0; i < moves->count; i++) {
-		_cleanup_free_ char *warning = move_unverified(&moves->surveys[i]);
-		_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[i]);
-		_cleanup_free_ char *little_room =
-			move_room_warning(moves->surveys, moves->count, i);
-
 		print_copy(&moves->surveys[i], to);
-		for (char **note = notes; note && *note; note++)
-			terminal_line(to, "%s", *note);
-		if (warning)
-			terminal_line(to, "warning: %s", warning);
-		if (little_room)
-			terminal_line(to, "warning: %s", little_room);
+		print_caveats(moves, i, to);
 	}
+	if (pause)
+		terminal_line(to, "%s", pause);
+}
+
+void moves_warn(const struct moves *moves, FILE *to)
+{
+	_cleanup_free_ char *pause = move_pause_text(moves->surveys, moves->count);
+
+	for (size_t i = 0; i < moves->count; i++)
+		print_caveats(moves, i, to);
 	if (pause)
 		terminal_line(to, "%s", pause);
 }

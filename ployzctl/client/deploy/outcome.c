@@ -217,8 +217,9 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
 	const bool awaits = outcome_awaits(record, absent);
 
 	if (!awaits && record->phase != DEPLOY_DONE)
-		return outcome_report(to, record, false);
-	report_done(to, record, true);
+		return outcome_report(to ?: stderr, record, false);
+	if (to)
+		report_done(to, record, true);
 	return report_unserved(record,
 			       awaits ? EXIT_CLEANUP_PENDING : report_left(record, EXIT_DONE));
 }

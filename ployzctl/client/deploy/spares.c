@@ -4,6 +4,7 @@
 
 #include "lib/model/rules/spare.h"
 #include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/core/screen.h"
 
 #define PLANS_AT_ONCE 8
 #define COPY_POLL_USEC 200000ull
@@ -225,7 +226,7 @@ static bool make_copy(struct ployzctl *ctl, char *ns, const struct plan_image *s
 	for (char **target = spare->targets; target && *target && !ctl->ended; target++) {
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-		terminal_line(ctl->options.json ? stderr : stdout,
+		screen_result(ctl, ctl->options.json ? stderr : stdout,
 			      "%s: copy the image of service %s from machine %s to machine %s", ns,
 			      spare->service, spare->machine, *target);
 		fflush(stdout);

@@ -332,8 +332,19 @@ static bool is_about_absence(const struct plan *plan, const char *text)
 	return false;
 }
 
+char **tree_warnings(const struct plan *plan)
+{
+	char **warnings = NULL;
+
+	for (char **warning = plan->warnings; warning && *warning; warning++)
+		if (!plan->unreachable || !is_about_absence(plan, *warning))
+			strv_push(&warnings, xstrdup(*warning));
+	return warnings;
+}
+
 char **tree_brief(const struct plan *plan)
 {
+	_cleanup_(strv_freep) char **warnings = tree_warnings(plan);
 	char **lines = NULL;
 
 	if (plan->revision)
@@ -359,8 +370,7 @@ char **tree_brief(const struct plan *plan)
 	volumes(plan, true, &lines);
 	for (char **machine = plan->unreachable; machine && *machine; machine++)
 		strv_push(&lines, xasprintf("  machine %s does not answer", *machine));
-	for (char **warning = plan->warnings; warning && *warning; warning++)
-		if (!plan->unreachable || !is_about_absence(plan, *warning))
-			strv_push(&lines, xasprintf("  warning: %s", *warning));
+	for (char **warning = warnings; warning && *warning; warning++)
+		strv_push(&lines, xasprintf("  warning: %s", *warning));
 	return lines;
 }

@@ -194,6 +194,13 @@ bool reboot_explains(const struct status *status, const struct problem *problem)
 /* Replaces the next step for a machine that is absent because of one. */
 void reboot_advise(const struct status *status, struct problem_list *problems);
 
+/* --- store-change.c (pure) */
+
+/* Whether a machine reports that the store is being changed, or has just been. */
+bool store_change_runs(const struct status *status);
+/* Whether that may have caused the problem. */
+bool store_change_explains(const struct status *status, const struct problem *problem);
+
 /* --- key-holders.c (pure) */
 
 /* Adds a problem for the operator keys, and one for the secrets, that would be lost with `losses`
@@ -322,14 +329,28 @@ void status_gather_traffic(struct status *status);
 int status_gather(struct status *status, struct failure *failure);
 void status_clear(struct status *status);
 
+/* --- gather-settled.c */
+
+/* Like status_gather(), but waits for the end of a change of the store that causes problems. */
+int status_gather_settled(struct status *status, struct failure *failure);
+
 /* --- risk-text.c */
 
-/* The lines of a loss about its services after the failover, and those about its data. */
-void risk_print_returning(FILE *to, const struct risk_loss *loss);
-void risk_print_data(FILE *to, const struct risk_loss *loss);
+/* Adds the service's routes as visitors name them. */
+void risk_add_sites(const struct risk_service *service, char ***sites);
+/* The short form merges equal lines, and has one line for each branch. */
+struct risk_view {
+	FILE *to;
+	bool is_brief;
+	char **branches; /* NULL unless it is the short form */
+};
+struct risk_view risk_view_of(struct ployzctl *ctl, FILE *to);
+void risk_view_clear(struct risk_view *view);
+/* Prints the indented lines about the services and the data after a failover. */
+void risk_print_failover(const struct risk_view *view, const struct risk_loss *loss);
+/* Prints those that describe one loss. */
+void risk_print_loss(const struct risk_view *view, const struct risk_loss *loss);
 void risk_print_table(const struct risk *risk);
-/* Prints the indented lines that describe one loss. */
-void risk_print_loss(FILE *to, const struct risk_loss *loss);
 
 /* --- branches.c (pure) */
 

@@ -1,11 +1,11 @@
 /* Prints planned recoveries: one loss in full, or a table of several. */
 #include "lib/model/namespace/published.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/core/screen.h"
 
 #define LINE "  %-8s "
 
-/* Adds the service's routes as visitors name them. */
-static void add_sites(const struct risk_service *service, char ***sites)
+void risk_add_sites(const struct risk_service *service, char ***sites)
 {
 	for (char **key = service->routes; key && *key; key++) {
 		const size_t host = strcspn(*key, "/");
@@ -15,6 +15,112 @@ static void add_sites(const struct risk_service *service, char ***sites)
 	}
 }
 
+/* --- the short form */
+
+/* If the log cannot be read, a branch is shown like any other namespace. */
+struct risk_view risk_view_of(struct ployzctl *ctl, FILE *to)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	struct risk_view view = { .to = to, .is_brief = screen_is_brief(ctl) };
+
+	if (!view.is_brief || snapshot_read(ctl, &snapshot, &failure) < 0)
+		return view;
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (snapshot->heads[i].head->lineage)
+			strv_push(&view.branches, xstrdup(snapshot->heads[i].head->ns));
+	return view;
+}
+
+void risk_view_clear(struct risk_view *view)
+{
+	strv_free(view->branches);
+}
+
+static bool lacks_copy(const struct risk_volume *volume)
+{
+	return volume->copy == RISK_NO_COPY && !volume->to && !volume->refused;
+}
+
+/* Whether the branch's line stands for the volume. One that loses writes keeps its own line. */
+static bool is_of_branch(const struct risk_view *view, const struct risk_volume *volume)
+{
+	return strv_contains(view->branches, volume->ns) && lacks_copy(volume);
+}
+
+static void print_branch(FILE *to, const struct risk_loss *loss, const char *ns, bool fails_over)
+{
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *phrase = NULL;
+	const char *reason = NULL, *label = NULL;
+
+	for (size_t i = 0; i < loss->n_services; i++) {
+		const struct risk_service *service = &loss->services[i];
+
+		if (!streq(service->ns, ns))
+			continue;
+		reason = reason ?: service->reason;
+		if (!label || !service->left)
+			label = service->left ? "runs" : "stops";
+	}
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (streq(loss->volumes[i].ns, ns) && lacks_copy(&loss->volumes[i]))
+			strv_push_unique(&volumes, xstrdup(loss->volumes[i].volume));
+	phrase = screen_phrase("volume", "volumes", volumes);
+	if (fails_over && (label || volumes))
+		label = reason || volumes ? "left out" : "returns";
+	if (volumes)
+		terminal_line(to, LINE "branch %s, which has no copy of %s", label ?: "no copy", ns,
+			      phrase);
+	else if (label)
+		terminal_line(to, LINE "branch %s%s%s", label, ns, reason ? ": " : "",
+			      reason ?: "");
+}
+
+static bool is_alike(const struct risk_volume *a, const struct risk_volume *b)
+{
+	return a->copy == b->copy && streq(a->to, b->to) && !a->refused && !b->refused &&
+	       !a->taken == !b->taken;
+}
+
+/* Prints one line for the volumes that are like `first`. Returns false if it is the only one. */
+static bool print_alike(const struct risk_view *view, const struct risk_loss *loss,
+			const struct risk_volume *first)
+{
+	static const char *const nouns[] = { [RISK_STANDBY] = "their standbys",
+					     [RISK_BACKUP] = "their off-site backups",
+					     [RISK_SNAPSHOT] = "snapshots",
+					     [RISK_OLD_COPY] = "old copies" };
+	_cleanup_(strv_freep) char **names = NULL;
+	_cleanup_free_ char *list = NULL, *age = NULL, *place = NULL;
+	const char *oldest = first->taken;
+
+	for (size_t i = 0; i < loss->n_volumes; i++) {
+		const struct risk_volume *other = &loss->volumes[i];
+
+		if (!is_alike(first, other) || is_of_branch(view, other))
+			continue;
+		if (other < first)
+			return true;
+		strv_push(&names, xasprintf("%s/%s", other->ns, other->volume));
+		if (oldest && strcmp(other->taken, oldest) < 0)
+			oldest = other->taken;
+	}
+	if (strv_count(names) < 2)
+		return false;
+	list = strv_join(names, ", ");
+	age = age_of(oldest, time_now_usec());
+	place = first->to ? xasprintf(" on machine %s", first->to) : xstrdup("");
+	if (first->copy == RISK_NO_COPY)
+		terminal_line(view->to, LINE "volumes %s%s%s", "no copy", list,
+			      first->to ? ", which start empty" : "", place);
+	else
+		terminal_line(view->to, LINE "volumes %s return%s from %s, which are %s%s%s",
+			      "data", list, place, nouns[first->copy], age ? "up to " : "",
+			      age ?: "of unknown age", age ? " old" : "");
+	return true;
+}
+
 /* --- one loss */
 
 static char *name_of(const struct risk_service *service)
@@ -22,7 +128,7 @@ static char *name_of(const struct risk_service *service)
 	_cleanup_(strv_freep) char **sites = NULL;
 	_cleanup_free_ char *list = NULL;
 
-	add_sites(service, &sites);
+	risk_add_sites(service, &sites);
 	list = strv_join(sites, ", ");
 	if (sites)
 		return xasprintf("%s (service %s/%s)", list, service->ns, service->service);
@@ -87,10 +193,17 @@ static void print_volume(FILE *to, const struct risk_volume *volume)
 		terminal_line(to, LINE "%s", "", *reason);
 }
 
-void risk_print_data(FILE *to, const struct risk_loss *loss)
+static void print_data(const struct risk_view *view, const struct risk_loss *loss, bool fails_over)
 {
-	for (size_t i = 0; i < loss->n_volumes; i++)
-		print_volume(to, &loss->volumes[i]);
+	FILE *to = view->to;
+
+	for (size_t i = 0; i < loss->n_volumes; i++) {
+		const struct risk_volume *volume = &loss->volumes[i];
+
+		if (!is_of_branch(view, volume) &&
+		    !(view->is_brief && print_alike(view, loss, volume)))
+			print_volume(to, volume);
+	}
 	for (char **what = loss->uncopied; what && *what; what++)
 		terminal_line(to, LINE "%s", "no copy", *what);
 	for (char **note = loss->notes; note && *note; note++)
@@ -109,6 +222,8 @@ void risk_print_data(FILE *to, const struct risk_loss *loss)
 				      "unused", volume->ns, volume->volume, volume->ns,
 				      volume->volume);
 	}
+	for (char **branch = view->branches; branch && *branch; branch++)
+		print_branch(to, loss, *branch, fails_over);
 }
 
 static bool needs_missing(const struct risk_loss *loss, const struct risk_service *service)
@@ -125,17 +240,26 @@ static bool loses_port(const struct risk_service *service)
 	return service->n_ports && service->ports[0].from;
 }
 
-void risk_print_returning(FILE *to, const struct risk_loss *loss)
+void risk_print_failover(const struct risk_view *view, const struct risk_loss *loss)
 {
+	_cleanup_(strv_freep) char **plain = NULL;
+	_cleanup_free_ char *phrase = NULL;
+	FILE *to = view->to;
+
 	for (size_t i = 0; i < loss->n_services; i++) {
 		const struct risk_service *service = &loss->services[i];
 		_cleanup_free_ char *name = name_of(service);
 
+		if (strv_contains(view->branches, service->ns))
+			continue;
 		if (service->reason)
 			terminal_line(to, LINE "%s: %s", "left out", name, service->reason);
 		else if (service->recovered > service->left && needs_missing(loss, service))
 			terminal_line(to, LINE "%s, if it starts without service %s", "returns",
 				      name, service->needs);
+		else if (service->recovered > service->left && view->is_brief && !service->routes &&
+			 !service->n_ports)
+			strv_push(&plain, xasprintf("%s/%s", service->ns, service->service));
 		else if (service->recovered > service->left)
 			terminal_line(to, LINE "%s", "returns", name);
 		else if (loses_port(service))
@@ -144,24 +268,32 @@ void risk_print_returning(FILE *to, const struct risk_loss *loss)
 			continue;
 		print_ports(to, service);
 	}
+	phrase = screen_phrase("service", "services", plain);
+	if (plain)
+		terminal_line(to, LINE "%s", "returns", phrase);
+	print_data(view, loss, true);
 }
 
-void risk_print_loss(FILE *to, const struct risk_loss *loss)
+void risk_print_loss(const struct risk_view *view, const struct risk_loss *loss)
 {
+	FILE *to = view->to;
+
 	if (!loss->n_services)
 		terminal_line(to, LINE "no service", "stops");
 	for (size_t i = 0; i < loss->n_services; i++)
-		if (!loss->services[i].left)
+		if (!loss->services[i].left && !strv_contains(view->branches, loss->services[i].ns))
 			print_service(to, &loss->services[i]);
 	for (size_t i = 0; i < loss->n_services; i++)
-		if (loss->services[i].left)
+		if (loss->services[i].left && !strv_contains(view->branches, loss->services[i].ns))
 			print_service(to, &loss->services[i]);
-	terminal_line(to, LINE "%s", "changes",
-		      loss->changes ? "continue" : "stop, because the store loses its quorum");
+	if (!view->is_brief || !loss->changes)
+		terminal_line(to, LINE "%s", "changes",
+			      loss->changes ? "continue"
+					    : "stop, because the store loses its quorum");
 	if (strv_contains(loss->commands, "ployzctl recover"))
 		terminal_line(to, LINE "before `recover`, make sure that the lost machines are off",
 			      "");
-	risk_print_data(to, loss);
+	print_data(view, loss, false);
 	if (!loss->commands) {
 		terminal_line(to, "%s",
 			      loss->complete ? "no command is needed"
@@ -193,7 +325,7 @@ static char *stopped_text(const struct risk_loss *loss)
 
 	for (size_t i = 0; i < loss->n_services; i++)
 		if (!loss->services[i].left || loss->services[i].needs)
-			add_sites(&loss->services[i], &names);
+			risk_add_sites(&loss->services[i], &names);
 	for (size_t i = 0; i < loss->n_services; i++) {
 		const struct risk_service *service = &loss->services[i];
 

@@ -60,23 +60,26 @@ static void gateway_problems(const struct status *status, const struct observed_
 	}
 }
 
-/* Advises a rotation if a removed machine is among the recipients of the gateway key. The
- * recipients include every machine to which the key was ever sealed. */
+/* Advises a rotation if a removed machine that was not wiped is among the recipients of the gateway
+ * key. The recipients include every machine to which the key was ever sealed. */
 static void rotation_problem(const struct keyring *keyring, struct problem_list *problems)
 {
 	_cleanup_free_ char *subject = secret_subject(TLS_NAMESPACE, TLS_KEY);
 	const struct secret *key = map_get(&keyring->secrets, subject);
 	const struct secret_version *last = key ? secret_version(key, 0) : NULL;
 
-	for (struct map_item *i = NULL; last && (i = map_next(&keyring->removed, i));)
-		if (secret_recipient(last, i->key)) {
+	for (struct map_item *i = NULL; last && (i = map_next(&keyring->removed, i));) {
+		const struct member *member = i->value;
+
+		if (secret_recipient(last, i->key) && (!member->wiped || member->dismissed)) {
 			problem_add(problems, PROBLEM_CERTIFICATE_KEYS_EXPOSED, NULL,
 				    next_step_new("run `ployzctl cert rotate`"),
 				    "removed machine %s knows the keys of the certificates",
-				    member_name(i->value))
+				    member_name(member))
 				->advisory = true;
 			return;
 		}
+	}
 }
 
 static void add_certificate(const struct cert_view *view, struct problem_list *problems)

@@ -1,6 +1,7 @@
 /* Follows certd while it obtains certificates, and then waits for the gateways. */
 #include "lib/model/gateway/tls.h"
 #include "ployzctl/client/gateway/gateway.h"
+#include "ployzctl/core/screen.h"
 
 #define REPEAT_USEC 100000ULL
 #define REPEAT_HOST_USEC 2000ULL	    /* added for each host in the answer */
@@ -8,6 +9,7 @@
 #define DNS_TIMEOUT_USEC (600 * 1000000ULL) /* the same while a wildcard is being ordered */
 
 struct obtaining {
+	const struct ployzctl *ctl;
 	const struct cert_request *request;
 	bool insists;		/* an old certificate does not count as success */
 	struct cert_list *list; /* the last answer */
@@ -51,17 +53,18 @@ static bool is_open(const struct cert_view *view)
 	return view->state == CERT_PENDING || view->state == CERT_ORDERING;
 }
 
-static void show_change(const struct cert_view *view, const struct cert_view *before)
+static void show_change(const struct ployzctl *ctl, const struct cert_view *view,
+			const struct cert_view *before)
 {
 	_cleanup_free_ char *date = obtain_end_date(&view->certificate);
 
 	if (view->state == CERT_PENDING && !before)
-		terminal_line(stderr, "certificate for %s: %s", view->host,
+		screen_detail(ctl, stderr, "certificate for %s: %s", view->host,
 			      streq(view->kind, "acme") ? "preparing the order"
 							: "waiting for its turn");
 	else if (view->state == CERT_ORDERING)
-		terminal_line(stderr, "certificate for %s: machine %s is ordering it", view->host,
-			      view->machine);
+		screen_detail(ctl, stderr, "certificate for %s: machine %s is ordering it",
+			      view->host, view->machine);
 	else if (view->state == CERT_VALID && before)
 		terminal_line(stderr, "certificate for %s: issued by %s, valid until %s",
 			      view->host, view->certificate.issuer, date);
@@ -100,7 +103,7 @@ static uint64_t take(struct obtaining *o, struct cert_list *answer)
 		map_put(&o->hosts, view->host, view);
 		if (!last || last->state != view->state) {
 			o->progress_usec = boot_now_usec();
-			show_change(view, last);
+			show_change(o->ctl, view, last);
 		}
 		if (is_open(view) && (o->insists || !view->usable))
 			timeout =
@@ -132,7 +135,9 @@ int obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
 			const struct cert_request *request)
 {
 	_cleanup_(obtaining_clear) struct obtaining o = {
-		.request = request, .insists = request->host || subject == SUBJECT_CERT_ROTATE
+		.ctl = ctl,
+		.request = request,
+		.insists = request->host || subject == SUBJECT_CERT_ROTATE
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code;

@@ -1,6 +1,7 @@
 /* Plans, signs, submits and follows a quorum change. */
 #include "lib/crypto/signature.h"
 #include "ployzctl/client/quorum/quorum.h"
+#include "ployzctl/core/screen.h"
 
 #define PROGRESS_USEC 200000ull
 
@@ -34,7 +35,8 @@ static void print_result(const struct quorum_task *task, const struct quorum_pla
 		_cleanup_free_ char *summary = quorum_plan_summary(
 			plan, task->request.verb == QUORUM_VACATE ? task->request.machine : NULL);
 
-		quorum_streams_table(stdout, plan);
+		if (!screen_omits(task->ctl))
+			quorum_streams_table(stdout, plan);
 		terminal_line(stdout, "%s", summary);
 		fflush(stdout);
 		if (task->request.verb == QUORUM_RECOVER && !task->request.backup)
@@ -45,11 +47,12 @@ static void print_result(const struct quorum_task *task, const struct quorum_pla
 /* --- following a change */
 
 /* Prints the steps that are new. */
-static void print_steps(const struct quorum_change *change, size_t *printed)
+static void print_steps(const struct ployzctl *ctl, const struct quorum_change *change,
+			size_t *printed)
 {
 	*printed = MIN2(*printed, strv_count(change->steps));
 	while (*printed < strv_count(change->steps))
-		terminal_line(stderr, "  %s", change->steps[(*printed)++]);
+		screen_detail(ctl, stderr, "  %s", change->steps[(*printed)++]);
 }
 
 /* Sends `order`, unless it is NULL, and polls the change until it has ended. Errors are tolerated
@@ -77,7 +80,7 @@ static int poll_change(struct ployzctl *ctl, const struct change_ref *ref,
 		order = NULL;
 		if (change) {
 			answered_usec = boot_now_usec();
-			print_steps(change, &printed);
+			print_steps(ctl, change, &printed);
 		}
 		if (change && change->ended) {
 			*ret = steal(change);
@@ -99,7 +102,11 @@ static int follow(struct ployzctl *ctl, const struct change_ref *ref,
 	int code;
 
 	ctl->in_doubt = order != NULL;
+	/* The restart of the local bus is a part of the change, and needs no warning. */
+	if (screen_omits(ctl))
+		log_set_level(LOG_ERR);
 	code = poll_change(ctl, ref, order, ret);
+	log_set_level(LOG_WARNING);
 	ctl->in_doubt = false;
 	ctl->interrupted = interrupted;
 	if (code == EXIT_INTERRUPTED)
@@ -136,7 +143,7 @@ static int report_end(const struct quorum_task *task, const struct quorum_change
 		return session_report(&(struct failure){
 			.code = change->code, .message = change->error, .hint = change->hint });
 	if (change->paused_ms)
-		terminal_line(stderr, "writes were paused for %s", paused);
+		screen_result(ctl, stderr, "writes were paused for %s", paused);
 	if (quorum_task_plan(ctl, &show, &plan, &failure) == -EINTR)
 		return await_report(ctl, NULL);
 	if (task->quiet)
@@ -157,7 +164,7 @@ static int execute(const struct quorum_task *task, const struct quorum_plan *pla
 	_cleanup_(quorum_change_freep) struct quorum_change *change = NULL;
 	int code = 0;
 
-	terminal_line(stderr, "%s", text);
+	screen_result(task->ctl, stderr, "%s", text);
 	if (task->ctl->context.signing_key)
 		sign(&task->ctl->context, order->next);
 	code = follow(task->ctl, &ref, order, &change);

@@ -3,6 +3,7 @@
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/values/values.h"
 #include "ployzctl/core/context.h"
+#include "ployzctl/core/screen.h"
 
 #include <sodium.h>
 
@@ -156,7 +157,7 @@ int versions_store(const struct values *values)
 		if (await_answer(ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC, NULL, &failure) < 0)
 			return await_report(ctl, &failure);
 		if (!ctl->options.json)
-			terminal_line(stderr, "secret %s/%s: version %lld stored", set->ns,
+			screen_detail(ctl, stderr, "secret %s/%s: version %lld stored", set->ns,
 				      set->name, (long long)set->version);
 	}
 	return 0;

@@ -2,6 +2,7 @@
  * comment, because an older ployzctl refuses an unknown key. */
 #include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/context.h"
+#include "ployzctl/core/screen.h"
 
 #define REMARK_START "# %s is machine "
 
@@ -93,5 +94,5 @@ void context_remove_machine(const struct ployzctl *ctl, const struct member *mac
 		terminal_line(stderr, "warning: cannot remove machine %s from %s: %s", machine->id,
 			      ctl->context_file, strerror(-r));
 	for (char **host = removed; r == 0 && host && *host; host++)
-		terminal_line(stderr, "note: the context no longer uses %s", *host);
+		screen_result(ctl, stderr, "note: the context no longer uses %s", *host);
 }

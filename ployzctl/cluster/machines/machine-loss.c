@@ -5,6 +5,7 @@
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/cluster/machines/risk.h"
+#include "ployzctl/core/screen.h"
 
 /* The heads and the members, and the copies on those. Unlike a whole snapshot, they do not depend
  * on the facts, which a hostile machine can write. */
@@ -165,19 +166,29 @@ static void warn_of_copy(const struct holdings *holdings, const struct inventory
 }
 
 /* Only the records tell what a machine that does not answer has. */
-static void warn_of_unlisted(const struct holdings *holdings, const char *machine)
+static void warn_of_unlisted(const struct ployzctl *ctl, const struct holdings *holdings,
+			     const char *machine)
 {
 	const struct inventory *inventory = &holdings->inventory;
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *list = NULL;
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 
 		if (item->record && strv_contains(item->record->standbys, holdings->id))
-			terminal_line(
-				stderr,
-				"the cluster loses the standby of volume %s/%s with machine %s",
-				item->ns, item->volume, machine);
+			strv_push(&volumes, xasprintf("%s/%s", item->ns, item->volume));
 	}
+	list = strv_join(volumes, ", ");
+	if (screen_is_brief(ctl) && strv_count(volumes) > 1)
+		terminal_line(stderr,
+			      "the cluster loses the standbys of volumes %s with machine %s", list,
+			      machine);
+	else
+		for (char **volume = volumes; volume && *volume; volume++)
+			terminal_line(stderr,
+				      "the cluster loses the standby of volume %s with machine %s",
+				      *volume, machine);
 	if (inventory->n_items)
 		terminal_line(
 			stderr,
@@ -237,7 +248,7 @@ int machine_loss_warn(struct ployzctl *ctl, const char *machine, bool force,
 			warn_of_copy(&holdings, &inventory->items[i]);
 	if (!ret->silent)
 		return 0;
-	warn_of_unlisted(&holdings, machine);
+	warn_of_unlisted(ctl, &holdings, machine);
 	return warn_unless_lost(ctl, &holdings, machine) < 0 ? await_report(ctl, NULL) : 0;
 }
 

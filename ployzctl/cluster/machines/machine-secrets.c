@@ -58,7 +58,9 @@ int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_d
 				 only_dismissed ? "machine rm --dismiss" : "machine rm --wiped");
 	size_t count = 0;
 	const struct member *member = find_removed(ctl, machine, &count);
-	struct machine_state request = { .life_cycle = MACHINE_REMOVED, .wiped = true };
+	struct machine_state request = { .life_cycle = MACHINE_REMOVED,
+					 .wiped = true,
+					 .dismissed = only_dismissed };
 
 	if (code)
 		return code;

@@ -4,6 +4,7 @@
 #include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/context.h"
+#include "ployzctl/core/screen.h"
 
 struct machine_options {
 	bool all;
@@ -315,6 +316,7 @@ static const struct config_row rm_rows[] = {
 	  "after the removal: end the note about the values that it knows", 0, 0 },
 	OPTION_YES(""),
 	OPTION_WHY("recorded in the log"),
+	OPTION_VERBOSE("list each service that stops, each step, and the secrets"),
 	CONFIG_END,
 };
 const struct verb_options options_machine_rm = { rm_rows, sizeof(struct machine_options), NULL };
@@ -468,9 +470,20 @@ static void name_secrets(struct removal *removal, const struct member *member)
 	if (!is_local(removal) && !member->wiped)
 		machine_secrets_find(removal->ctl, member->id, &removal->secrets);
 	fflush(stdout);
-	for (size_t i = 0; i < removal->secrets.n_problems; i++)
-		terminal_line(stderr, "note: %s; %s", removal->secrets.problems[i].what,
-			      removal->secrets.problems[i].next);
+	for (size_t i = 0; i < removal->secrets.n_problems; i++) {
+		const struct problem *note = &removal->secrets.problems[i];
+
+		/* A machine that has removed itself cannot run `doctor`. */
+		if (screen_is_brief(removal->ctl) && !is_local(removal) &&
+		    problem_kind_of(note) == PROBLEM_SECRETS_DISCLOSED)
+			screen_next(removal->ctl, stderr,
+				    "replace the secrets that it could decrypt, which `ployzctl "
+				    "doctor -v` lists, or wipe its disk and run `ployzctl machine "
+				    "rm %s --wiped`",
+				    member->id);
+		else
+			terminal_line(stderr, "note: %s; %s", note->what, note->next);
+	}
 }
 
 int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
@@ -489,6 +502,7 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	hosts_warn(ctl, (char *const[]){ removal.machine, NULL },
 		   "change the DNS records, because a removed machine serves no visitors");
 	code = confirm_removal(&removal);
+	ctl->in_steps = true;
 	if (!code)
 		code = check_successors(ctl, removal.options->with);
 	if (!code && is_local(&removal))
@@ -499,12 +513,17 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 		return code;
 	print_state(ctl, member);
 	if (!ctl->options.json && (loss->instances || loss->binding))
-		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
-			      loss->binding ? "volumes and instances" : "instances");
+		screen_next(ctl, stdout,
+			    "  run `ployzctl doctor` for the steps that replace its %s",
+			    loss->binding ? "volumes and instances" : "instances");
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
 	fflush(stdout);
-	if (removal.shown.silent)
+	if (removal.shown.silent && screen_is_brief(ctl))
+		screen_next(ctl, stderr,
+			    "delete it from any balancer, and run `ployzctl uninit` on it if it "
+			    "returns");
+	else if (removal.shown.silent)
 		terminal_line(stderr,
 			      "note: the machine does not know of its removal; delete it from "
 			      "any balancer, and run `ployzctl uninit` on it if it returns");

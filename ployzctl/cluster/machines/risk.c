@@ -14,6 +14,7 @@ static const struct config_row rows[] = {
 	  "lose all machines of this region", 0, 0 },
 	{ "all", CONFIG_BOOL, offsetof(struct risk_options, all), NULL, NULL, "lose all machines",
 	  0, 0 },
+	OPTION_VERBOSE("list each service and volume by itself"),
 	CONFIG_END,
 };
 const struct verb_options options_risk = { rows, sizeof(struct risk_options), NULL };
@@ -73,13 +74,20 @@ static void print_caveats(const struct risk *risk, char *const *lost)
 	}
 }
 
-static void print_risk(const struct risk *risk, char *const *lost)
+static void print_loss(struct ployzctl *ctl, FILE *to, const struct risk_loss *loss)
+{
+	_cleanup_(risk_view_clear) struct risk_view view = risk_view_of(ctl, to);
+
+	risk_print_loss(&view, loss);
+}
+
+static void print_risk(struct ployzctl *ctl, const struct risk *risk, char *const *lost)
 {
 	_cleanup_free_ char *names = lost ? machines_phrase(lost) : NULL;
 
 	if (lost && risk->n_losses) {
 		terminal_line(stdout, "if %s %s lost now:", names, lost[1] ? "are" : "is");
-		risk_print_loss(stdout, risk->losses);
+		print_loss(ctl, stdout, risk->losses);
 	} else {
 		risk_print_table(risk);
 	}
@@ -144,7 +152,7 @@ int verb_risk(struct ployzctl *ctl, const struct command *command)
 	if (ctl->options.json)
 		session_json(&risk_schema, risk);
 	else
-		print_risk(risk, lost);
+		print_risk(ctl, risk, lost);
 	hosts_warn(ctl, lost, "after its loss, change the DNS records");
 	return EXIT_DONE;
 }
@@ -169,7 +177,7 @@ bool risk_warn_of_removal(struct ployzctl *ctl, const char *machine, bool silent
 		return false;
 	}
 	terminal_line(stderr, "after the removal of machine %s:", machine);
-	risk_print_loss(stderr, risk->losses);
+	print_loss(ctl, stderr, risk->losses);
 	print_caveats(risk, request.machines);
 	return true;
 }

@@ -45,16 +45,9 @@ int remote_open(struct remote *remote)
 /* The command for the login shell is constant: all input reaches the script on standard input. */
 static char *login_command(void)
 {
-	struct strbuf command = STRBUF_INIT;
+	_cleanup_free_ char *script = str_quote(remote_script);
 
-	strbuf_puts(&command, "sh -c '");
-	for (const char *c = remote_script; *c; c++)
-		if (*c == '\'')
-			strbuf_puts(&command, "'\\''");
-		else
-			strbuf_add(&command, c, 1);
-	strbuf_puts(&command, "'");
-	return strbuf_steal(&command);
+	return xasprintf("sh -c %s", script);
 }
 
 /* ssh uses the first value given for an option, so the operator's options precede the defaults. */

@@ -13,6 +13,7 @@ static const struct config_row seat_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct quorum_options, force), NULL, NULL,
 	  "accept a machine that shares a zone, runs a different version or has a slow link", 0,
 	  0 },
+	OPTION_VERBOSE("print each step, and the streams"),
 	CONFIG_END,
 };
 const struct verb_options options_quorum_seat = { seat_rows, sizeof(struct quorum_options), NULL };
@@ -20,6 +21,7 @@ static const struct config_row recover_rows[] = {
 	{ "from", CONFIG_STRING, offsetof(struct quorum_options, from), NULL, "MACHINE",
 	  "use the mirrors of MACHINE instead of the freshest ones", 0, 0 },
 	OPTION_YES(""),
+	OPTION_VERBOSE("print each step, and the streams"),
 	CONFIG_END,
 };
 const struct verb_options options_recover = { recover_rows, sizeof(struct quorum_options), NULL };

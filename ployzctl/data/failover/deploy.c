@@ -1,6 +1,8 @@
 /* Brings one namespace of a failover back: its downloads, its images, and its deploy. */
 #include "ployzctl/data/failover/failover.h"
 
+#include "ployzctl/client/deploy/brief.h"
+
 struct attempt {
 	struct failover_task *failover;
 	const struct risk_deploy *deploy;
@@ -147,6 +149,15 @@ static int bring_images(struct attempt *attempt)
 
 /* --- the deploy */
 
+static void check_recovery(struct failover_task *failover, const struct deploy_task *task)
+{
+	_cleanup_(strv_freep) char **doubts = ending_await_recovery(task);
+	_cleanup_free_ char *text = strv_join(doubts, "; ");
+
+	if (doubts)
+		pairs_add(&failover->doubts, task->plan->ns, text);
+}
+
 static int submit(struct attempt *attempt)
 {
 	struct restoration *restoration = &attempt->restoration;
@@ -165,6 +176,8 @@ static int submit(struct attempt *attempt)
 		code = filling_plan(&attempt->filling) ?: deploy_task_submit(task);
 	if (task->committed && restoration->n_volumes)
 		restoration_clean_up(task->ctl, restoration);
+	if (task->committed && task->is_step && !task->ctl->signalled)
+		check_recovery(attempt->failover, task);
 	if (task->record && task->record->failed_service) {
 		reason = xasprintf(
 			"it did not start; see `ployzctl deploy show %s`; to correct the service "
@@ -185,7 +198,8 @@ int failover_deploy(struct failover_task *failover, const struct risk_deploy *de
 				  .verb = VERB_FAILOVER,
 				  .subject = SUBJECT_FAILOVER,
 				  .failover = (struct failover_terms *)&deploy->terms,
-				  .approved = true },
+				  .approved = true,
+				  .is_step = failover->view.is_brief },
 	};
 	int code = begin(&attempt) ?: bring_volumes(&attempt);
 

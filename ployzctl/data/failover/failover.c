@@ -2,7 +2,6 @@
  * keeps no record of its own: each plan is of what the lost machines still have. */
 #include "ployzctl/data/failover/failover.h"
 
-#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/gateway/hosts.h"
 
 /* How long to wait for a lease without --wait. A schedule may hold one while a machine is lost. */
@@ -30,6 +29,8 @@ static void failover_clear(struct failover_task *failover)
 {
 	codec_clear(&risk_request_schema, &failover->request);
 	risk_free(failover->agreed);
+	risk_view_clear(&failover->view);
+	pairs_free(&failover->doubts);
 	source_clear(&failover->source);
 }
 
@@ -114,14 +115,14 @@ static bool check_backups(struct failover_task *failover)
 	return true;
 }
 
-static void show(const struct failover_task *failover, FILE *to)
+static void show(const struct failover_task *failover)
 {
+	FILE *to = failover->view.to;
 	const struct risk_loss *loss = failover->agreed->losses;
 	_cleanup_free_ char *names = machines_phrase(loss->machines);
 
 	terminal_line(to, "failover from %s:", names);
-	risk_print_returning(to, loss);
-	risk_print_data(to, loss);
+	risk_print_failover(&failover->view, loss);
 	for (size_t i = 0; i < loss->n_volumes; i++)
 		if (loss->volumes[i].to) {
 			terminal_line(to,
@@ -231,6 +232,10 @@ static int conclude(struct failover_task *failover, int code)
 	}
 	if (ctl->options.json)
 		print_json(left);
+	if (failover->view.is_brief) {
+		result_print(failover, left, missing, hint);
+		return missing && !code ? EXIT_FAILED : code;
+	}
 	print_next_steps(ctl, agreed);
 	if (missing) {
 		session_refuse_details(FAILURE_FAILED, hint, missing,
@@ -296,11 +301,14 @@ int verb_failover(struct ployzctl *ctl, const struct command *command)
 	if (options->no_backup)
 		failover.request.offsite = codec_copy(
 			&offsite_state_schema, &(struct offsite_state){ .run = (char *)"none" });
+	ctl->in_steps = true;
 	code = prepare(&failover, command->words);
 	if (code)
 		return code;
 	loss = failover.agreed->losses;
-	show(&failover, ctl->options.dry_run && !ctl->options.json ? stdout : stderr);
+	failover.view =
+		risk_view_of(ctl, ctl->options.dry_run && !ctl->options.json ? stdout : stderr);
+	show(&failover);
 	code = check_preparations(loss);
 	if (code)
 		return code;

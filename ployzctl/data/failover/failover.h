@@ -7,6 +7,7 @@
 
 #include "lib/model/cluster/quorum.h"
 #include "lib/model/rules/liveness.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/data/offsite/restore.h"
 
 /* --- consent.c (pure decision) */
@@ -85,6 +86,8 @@ struct failover_task {
 	struct ployzctl *ctl;
 	struct risk_request request;
 	struct risk *agreed;
+	struct risk_view view;
+	struct pairs doubts; /* in the short form: namespace → why it may still be down */
 	struct backup_source source;
 	enum { SOURCE_CLOSED, SOURCE_OPEN, SOURCE_FAILED } source_state;
 };
@@ -93,6 +96,13 @@ struct failover_task {
 int failover_deploy(struct failover_task *failover, const struct risk_deploy *deploy);
 /* Opens the repository, unless that was tried. Returns whether it can be read. */
 bool failover_open_source(struct failover_task *failover);
+
+/* --- result.c */
+
+/* Ends the short form. `left` is what the lost machines still have, and `missing` has the lines of
+ * consent_missing() and pages_check(), whose step is `hint`. */
+void result_print(const struct failover_task *failover, const struct risk_loss *left,
+		  char *const *missing, const char *hint);
 
 /* --- failover.c */
 

@@ -79,19 +79,10 @@ int restore_check_options(const struct restore_options *options, const char *ns,
 
 static void add_quoted(struct strbuf *text, const char *option, const char *value)
 {
-	bool plain = true;
+	_cleanup_free_ char *word = value ? str_quote(value) : NULL;
 
-	if (!value)
-		return;
-	for (const char *at = value; *at; at++)
-		plain &= isalnum((unsigned char)*at) || strchr("%+,-./:=@_", *at);
-	strbuf_printf(text, " --%s %s", option, plain ? "" : "'");
-	for (const char *at = value; *at; at++)
-		if (*at == '\'')
-			strbuf_puts(text, "'\\''");
-		else
-			strbuf_add(text, at, 1);
-	strbuf_puts(text, plain ? "" : "'");
+	if (word)
+		strbuf_printf(text, " --%s %s", option, word);
 }
 
 static void add_path(struct strbuf *text, const char *option, const char *path)

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/core/screen.h"
 #include "ployzctl/data/offsite/save.h"
 
 #define CRON_DEFAULT "17 2 * * *"
@@ -602,7 +603,7 @@ static void print_result(const struct setup *setup)
 					     OFFSITE_SCHEDULE, "paused", schedule->paused));
 		return;
 	}
-	terminal_line(stdout, "backups go to %s, which keeps %s", recovery->repository,
+	screen_result(setup->ctl, stdout, "backups go to %s, which keeps %s", recovery->repository,
 		      setup->wanted->keep);
 	if (setup->wanted->own_images)
 		terminal_line(stdout, "they leave out the images of outside registries, which a "
@@ -611,17 +612,17 @@ static void print_result(const struct setup *setup)
 		terminal_line(stdout, "schedule " OFFSITE_SCHEDULE " is paused; run `ployzctl "
 				      "schedule resume " OFFSITE_SCHEDULE "`");
 	else
-		terminal_line(stdout,
+		screen_result(setup->ctl, stdout,
 			      "schedule " OFFSITE_SCHEDULE
 			      " runs next at %s; make a backup now with "
 			      "`ployzctl offsite backup`",
 			      next);
 	if (!setup->before)
-		terminal_line(stdout,
+		screen_result(setup->ctl, stdout,
 			      "to read a backup back every week, run `ployzctl schedule add "
 			      "verify --cron '0 12 * * sun' -- offsite verify`");
-	terminal_line(
-		stdout,
+	screen_next(
+		setup->ctl, stdout,
 		"the recovery file %s is all that a restore needs, and opens every secret; keep "
 		"it outside the cluster, and delete it here",
 		setup->path);

@@ -7,6 +7,7 @@
 #include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/attach/attach.h"
 #include "ployzctl/client/values/values.h"
+#include "ployzctl/core/screen.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/volumes/volumes.h"
 
@@ -398,7 +399,7 @@ static int remove_branch(const struct rehearsing *r)
 		return code;
 	if (at && at->head->lineage && r->report->baseline.deploy &&
 	    streq(at->head->lineage->deploy, r->report->baseline.deploy)) {
-		terminal_line(stderr, "rehearsal: removing the copy");
+		screen_detail(r->ctl, stderr, "rehearsal: removing the copy");
 		return ns_rm_all(r->ctl, r->report->ns, NS_RM_REHEARSAL);
 	}
 	if (!at || (head_is_empty(at->head) && !at->head->open))
@@ -415,6 +416,7 @@ static int run_as_progress(struct rehearsing *r)
 	int code = 0;
 
 	ctl->options.json = false;
+	ctl->in_steps = true;
 	stdout = stderr;
 	code = prepare(r);
 	if (!code)
@@ -425,6 +427,7 @@ static int run_as_progress(struct rehearsing *r)
 			      "copy in a few minutes",
 			      r->report->source);
 	stdout = results;
+	ctl->in_steps = false;
 	ctl->options.json = json;
 	return code;
 }

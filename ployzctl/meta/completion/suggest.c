@@ -33,7 +33,8 @@ void suggest_daily(FILE *to)
 	terminal_newline(to);
 	terminal_line(to, "Outside the project's directory, write shop/web for web.");
 	terminal_line(to, "To create a cluster, see `ployzctl help init` or `ployzctl help dev`.");
-	terminal_line(to, "Run `ployzctl help` for all verbs, or `ployzctl help VERB` for one.");
+	terminal_line(to, "Run `ployzctl help` for %s verbs, or `ployzctl help VERB` for one.",
+		      fit_is_screen(to) ? "more" : "all");
 }
 
 /* The next four functions return a hint that the caller frees, or NULL. */

@@ -28,6 +28,14 @@ void status_print(const struct status *status, const struct problem_list *proble
  */
 json_t *status_json(const struct status *status, const struct problem_list *problems);
 
+/* --- status-digest.c */
+
+struct digest;
+/* The first is for `status`, and the second for `doctor`. */
+void status_list_digest(const struct status *status, const struct digest *digest);
+void status_print_digest(const struct status *status, const struct problem_list *problems,
+			 const struct problem_list *notes);
+
 /* --- status-problems.c */
 
 /* Prints the section PROBLEMS; with `all`, every folded problem and its own step. */
@@ -41,7 +49,7 @@ void status_print_doctor(const struct status *status, struct problem_list *probl
 
 /* --- status.c */
 
-extern const struct verb_options options_status;
+extern const struct verb_options options_status, options_doctor;
 int verb_status(struct ployzctl *ctl, const struct command *command);
 int verb_doctor(struct ployzctl *ctl, const struct command *command);
 

@@ -1,5 +1,6 @@
 /* Prints the problems for `status` and `doctor`: the effect, then the cause, then one step. */
 #include "ployzctl/client/deploy/spares.h"
+#include "ployzctl/core/screen.h"
 #include "ployzctl/report/inspect/inspect.h"
 
 /* The most folded problems that are listed for one cause. */
@@ -68,10 +69,10 @@ size_t status_list_notes(const struct problem_list *notes, bool all)
 	return 2 * shown + (shown < count);
 }
 
-static void print_group(const struct problem_group *group, uint64_t now_usec)
+static void print_group(const struct status *status, const struct problem_group *group)
 {
 	const struct problem *cause = group->cause;
-	_cleanup_free_ char *age = age_of(cause->since, now_usec);
+	_cleanup_free_ char *age = age_of(cause->since, status->now_usec);
 
 	terminal_line(stdout, "%s", group->first->what);
 	if (group->first != cause)
@@ -81,15 +82,19 @@ static void print_group(const struct problem_group *group, uint64_t now_usec)
 		terminal_line(stdout, "  since  %s (%s)", cause->since, age);
 	if (cause->next)
 		terminal_line(stdout, "  next   %s", cause->next);
-	print_folded(group, "  also   ", DOCTOR_FOLDED);
+	print_folded(group, "  also   ", status->ctl->options.verbose ? SIZE_MAX : DOCTOR_FOLDED);
 }
 
-/* A note is advice, and does not change the exit code. */
-static void print_notes(const struct status *status, struct problem_list *notes)
+/* A note is advice, and does not change the exit code. Returns false if the session has ended. */
+static bool find_notes(const struct status *status, struct problem_list *notes)
 {
 	status_notes(status, notes);
-	if (!status->lacks_key && !status->leaderless && spares_note(&status->workload, notes) < 0)
-		return;
+	return status->lacks_key || status->leaderless ||
+	       spares_note(&status->workload, notes) >= 0;
+}
+
+static void print_notes(const struct status *status, const struct problem_list *notes)
+{
 	if (!status->ctl->options.json) {
 		status_list_notes(notes, true);
 		return;
@@ -111,16 +116,20 @@ void status_print_problems(const struct status *status, const struct problem_lis
 	for (size_t i = 0; json && i < problems->n_problems; i++)
 		session_json(&problem_schema, &problems->problems[i]);
 	for (struct problem_group group = { 0 }; !json && groups_next(problems, &group);)
-		print_group(&group, status->now_usec);
+		print_group(status, &group);
 }
 
 void status_print_doctor(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
 
-	if (status->snapshot)
-		status_check_hosts(status, problems, &notes);
+	status_check_hosts(status, problems, &notes);
+	if (screen_is_brief(status->ctl)) {
+		find_notes(status, &notes);
+		status_print_digest(status, problems, &notes);
+		return;
+	}
 	status_print_problems(status, problems);
-	if (status->snapshot)
+	if (find_notes(status, &notes))
 		print_notes(status, &notes);
 }

@@ -7,6 +7,11 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 const struct verb_options options_status = { rows, 0, NULL };
+static const struct config_row doctor_rows[] = {
+	OPTION_VERBOSE("list each problem by itself, and all that have the same cause"),
+	CONFIG_END,
+};
+const struct verb_options options_doctor = { doctor_rows, 0, NULL };
 
 /* An agentd that answers nothing at all is listed as a problem. */
 static void print_untested(const struct status *status)
@@ -64,14 +69,14 @@ static int report(struct ployzctl *ctl, bool doctor)
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	const int code = session_open(ctl);
 
-	if (!ctl->options.json && !ctl->options.verbose)
+	if (!ctl->options.json && (doctor || !ctl->options.verbose))
 		status.extent = EXTENT_PROBLEMS;
 	status_check_local(ctl, &status.local);
 	if (code) {
 		status_print_problems(&status, &status.local);
 		return code;
 	}
-	if (status_gather(&status, &failure) < 0)
+	if (status_gather_settled(&status, &failure) < 0)
 		return await_report(ctl, &failure);
 	problems = status_problems(&status);
 	if (doctor)

@@ -127,7 +127,7 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	int r = 0;
 
 	status_check_local(ctl, &status.local);
-	r = status_gather(&status, failure);
+	r = status_gather_settled(&status, failure);
 	if (r < 0)
 		return r;
 	if (ns && !exists(&status, ns)) {

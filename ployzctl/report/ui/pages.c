@@ -147,6 +147,17 @@ void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
 	follow_log(page, false);
 }
 
+void pages_close(struct pages *pages)
+{
+	struct page *page = LIST_FIRST(pages), *next = NULL;
+
+	for (; page; page = next) {
+		next = LIST_NEXT(page, entry);
+		web_abandon(page->request);
+		page_free(page);
+	}
+}
+
 struct page *pages_find(const struct pages *pages, const char *id)
 {
 	struct page *page = NULL;

@@ -2,6 +2,7 @@
 #include "lib/model/gateway/tls.h"
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/offsite-gaps.h"
+#include "ployzctl/client/diagnosis/digest.h"
 #include "ployzctl/report/ui/ui.h"
 
 #define LINKS_MACHINES_MAX 16 /* that are asked which of their links are broken */
@@ -13,6 +14,30 @@ static json_t *list_of(const struct problem_list *problems)
 
 	for (size_t i = 0; i < problems->n_problems; i++)
 		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
+	return list;
+}
+
+static json_t *digest_json(const struct status *status, const struct problem_list *problems)
+{
+	static const char *const harms[HARM_COUNT] = { "site", "data", "other", "branch" };
+	_cleanup_(digest_clear) struct digest digest = { 0 };
+	json_t *list = json_array();
+
+	digest_of_list(status, problems, &digest);
+	for (size_t i = 0; i < digest.n_items; i++) {
+		const struct digest_item *item = &digest.items[i];
+		const struct problem *root = item->first->root->problem;
+		_cleanup_(strv_freep) char **steps = fit_clauses(item->next ?: "", SIZE_MAX);
+
+		json_array_append_new(
+			list, json_pack("{s:s, s:o, s:o, s:s, s:o, s:o, s:o, s:o}", "harm",
+					harms[item->harm], "what", json_utf8(item->what), "cause",
+					json_utf8(item->cause), "cause_label",
+					groups_cause_label(item->first->problem->kind), "steps",
+					json_strv(steps), "also", json_strv(item->also), "folded",
+					json_strv(item->folded), "root",
+					codec_encode(&problem_schema, root)));
+	}
 	return list;
 }
 
@@ -154,7 +179,7 @@ int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t
 	int r = 0;
 
 	status_check_local(ctl, &status.local);
-	r = status_gather(&status, failure);
+	r = status_gather_settled(&status, failure);
 	if (r < 0)
 		return r;
 	problems = status_problems(&status);
@@ -165,6 +190,7 @@ int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t
 			 "problems", list_of(problems), "machines", machines_of(&status), "links",
 			 links, "schedules", schedules_of(&status), "certificates",
 			 certificates_of(&status));
+	json_object_set_new(*ret, "digest", digest_json(&status, problems));
 	add_store(&status, *ret);
 	add_local(&status, *ret);
 	return 0;

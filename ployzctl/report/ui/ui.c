@@ -10,6 +10,8 @@
 
 #define TOKEN_BYTES 16
 #define PAGES_MAX 16
+#define PROBE_USEC 2000000ULL	/* interval of the requests that test the host */
+#define SILENCE_USEC 8000000ULL /* ssh itself needs 30 s to notice a dead host */
 
 struct ui_options {
 	int64_t port;
@@ -27,11 +29,16 @@ struct ui {
 	char *option; /* see cluster_option() */
 	struct pages pages;
 	struct web *web;
+	bool is_moving; /* the session has no bus */
+	struct timer *probe_timer;
+	struct bus_request *probe;
 };
 
 static void ui_clear(struct ui *ui)
 {
 	web_free(ui->web);
+	bus_request_cancelp(&ui->probe);
+	timer_free(ui->probe_timer);
 	free(ui->host);
 	free(ui->origin);
 	free(ui->option);
@@ -103,7 +110,10 @@ static void serve_stream(struct ui *ui, struct web_request *request)
 
 	LIST_FOREACH (page, &ui->pages, entry)
 		count++;
-	if (count < PAGES_MAX)
+	if (ui->is_moving)
+		refuse(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+		       "ployzctl is connecting to another host");
+	else if (count < PAGES_MAX)
 		pages_open(&ui->pages, ui->ctl, ui->option, request);
 	else
 		refuse(request, MHD_HTTP_TOO_MANY_REQUESTS, "too many pages are open; close one");
@@ -149,6 +159,64 @@ static void on_request(struct web_request *request, void *userdata)
 		refuse(request, MHD_HTTP_NOT_FOUND, "there is no such file");
 }
 
+/* --- the loss of the host */
+
+static void on_probed(const struct failure *failure, _unused_ void *answer, void *userdata)
+{
+	struct ui *ui = userdata;
+
+	ui->probe = NULL;
+	if (failure && failure->code == FAILURE_TIMEOUT && !ui->ctl->ended)
+		session_end(ui->ctl,
+			    session_refuse(FAILURE_UNREACHABLE, "trying the other hosts",
+					   "cannot reach %s any longer: it does not answer",
+					   ui->ctl->tunnel->host));
+	else
+		timer_arm(ui->probe_timer, PROBE_USEC);
+}
+
+static void probe(void *userdata)
+{
+	struct ui *ui = userdata;
+
+	bus_ask(ui->ctl->bus, SUBJECT_PEERS, ui->ctl->local, NULL, SILENCE_USEC, on_probed, ui,
+		&ui->probe);
+}
+
+/* The socket stays open meanwhile, and each page opens its stream again. */
+static int move(struct ui *ui)
+{
+	int code = 0;
+
+	timer_disarm(ui->probe_timer);
+	bus_request_cancelp(&ui->probe);
+	pages_close(&ui->pages);
+	ui->is_moving = true;
+	code = session_move(ui->ctl);
+	ui->is_moving = false;
+	if (!code)
+		terminal_line(stderr, "the page continues through %s", ui->ctl->tunnel->host);
+	return code;
+}
+
+static int serve(struct ui *ui)
+{
+	struct ployzctl *ctl = ui->ctl;
+	int code = 0;
+
+	ctl->moves = strv_count(ctl->context.hosts) > 1;
+	ui->probe_timer = timer_new(ctl->loop, probe, ui);
+	while (!code) {
+		if (ctl->moves)
+			timer_arm(ui->probe_timer, PROBE_USEC);
+		code = web_serve(ctl, pages_gather, &ui->pages);
+		if (!ctl->moves || code != EXIT_UNREACHABLE)
+			return code;
+		code = move(ui);
+	}
+	return code;
+}
+
 /* --- the verb */
 
 static void print_address(const struct ui *ui)
@@ -186,5 +254,5 @@ int verb_ui(struct ployzctl *ctl, const struct command *command)
 	if (web_start(ui.web, ctl->loop, on_request, &ui, &failure) < 0)
 		return session_report(&failure);
 	print_address(&ui);
-	return web_serve(ctl, pages_gather, &ui.pages);
+	return serve(&ui);
 }

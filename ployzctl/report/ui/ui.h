@@ -89,6 +89,8 @@ LIST_HEAD(pages, page);
  * `option`, unless that is NULL, to the commands that it shows. */
 void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
 		struct web_request *request);
+/* Ends every stream at once. */
+void pages_close(struct pages *pages);
 struct page *pages_find(const struct pages *pages, const char *id);
 /* Replaces what the page watches. Returns false, and changes nothing, if a key is not valid. */
 bool page_watch(struct page *page, char *const *keys);

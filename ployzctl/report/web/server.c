@@ -189,6 +189,12 @@ void web_abort(struct web_request *request)
 	resume(request);
 }
 
+void web_abandon(struct web_request *request)
+{
+	request->closed = NULL;
+	web_abort(request);
+}
+
 /* --- the library's callbacks */
 
 /* The first call has only the headers. A response to it would close the connection. */

@@ -79,5 +79,7 @@ void web_write(struct web_request *request, const char *text);
 size_t web_backlog(const struct web_request *request);
 /* Drops the backlog and further writes, and ends the stream soon. */
 void web_abort(struct web_request *request);
+/* Likewise, but `closed` is not called. */
+void web_abandon(struct web_request *request);
 
 #endif

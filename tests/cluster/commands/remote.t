@@ -62,5 +62,22 @@ curl -s --noproxy '*' --max-time 30 -H "$token" "$base/watch?page=$page&topic=st
 ok 'and the answers of the machines' within 60 grep -q '"key":"status","value":.*"answering":\["' "$work/stream"
 kill -KILL "$(ssh_of "$ui_pid")"
 wait "$ui_pid"
-is $? 3 'it ends when ssh is lost'
+is $? 3 'it ends when its only host is lost'
+
+sshd_start m2 "$lab/m2/run/operator.conf" "$(address m2)"
+unset PLOYZ_CONTEXT
+must ployzctl context add both ssh://root@m2 ssh://root@m1
+start "$work/ui.log" ployzctl --context both ui
+within 60 grep -q '^http' "$work/ui.log" || bail "the page does not start: $(cat "$work/ui.log")"
+base=$(sed -n 's,/#token=.*,,p' "$work/ui.log")
+token="Authorization: Bearer $(sed -n 's/.*#token=//p' "$work/ui.log")"
+is_served_by() { # is_served_by MACHINE
+	curl -sN --noproxy '*' --max-time 1 -H "$token" "$base/stream" | grep -q "\"hello\".*\"machine\":\"$(id_of "$1")\""
+}
+ok 'with two hosts, it begins with the first' within 30 is_served_by m2
+start "$work/stream" curl -sN --noproxy '*' -H "$token" "$base/stream"
+fault pause m2
+ok 'it continues through the other when that one is silent' within 25 is_served_by m1 || diag "$(cat "$work/ui.log")"
+ok '  and ends the old streams' within 10 gone "$started"
+fault resume m2
 done_testing

@@ -127,6 +127,7 @@ my %SELECTIONS = (
 	sanitizers => [ sub { sanitized 'address-undefined', "$THREADED cluster/deploy/{deploy,three-machines}.t
 		cluster/commands/commands.t" } ],
 	slow => [ 'soak/slow/slow.t', Totals::own 'slow' ],
+	story => [ 'cluster/story/story.t', Totals::own 'story' ],
 	suite => [ sub { jobs('quick'), files 'cluster/{deploy,dev,engine,faults,inspect}/*.t cluster/mesh/drain.t
 		cluster/access/{context,isolation,late-reload,secret,hostile-{container,daemon,manifest,operator}}.t
 		cluster/store/compact-restart.t' } ],

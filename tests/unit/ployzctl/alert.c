@@ -22,6 +22,16 @@ static bool is_blind(_unused_ const struct problem *problem, const void *userdat
 	return *(const bool *)userdata;
 }
 
+/* The problem `b` is of a branch, and a schedule will repair `r`. */
+static struct problem_brief *brief_of(const struct problem *problem, _unused_ const void *userdata)
+{
+	const struct problem_brief brief = { .branch =
+						     streq(problem->what, "b") ? (char *)"b" : NULL,
+					     .scheduled = streq(problem->what, "r") };
+
+	return codec_copy(&problem_brief_schema, &brief);
+}
+
 /* The memory passes through its text, as it does between two checks. */
 static void decide(struct alert_order *order, const struct problem_list *problems, int second,
 		   bool blind)
@@ -31,7 +41,8 @@ static void decide(struct alert_order *order, const struct problem_list *problem
 	codec_clear(&alert_memory_schema, &order->memory);
 	codec_decode(&alert_memory_schema, json, CODEC_STRICT, &order->memory, NULL);
 	alert_memory_advance(&order->memory, (uint64_t)second * 1000000);
-	alert_decide(order, &(struct alert_findings){ problems, is_blind, &blind, blind, NOW });
+	alert_decide(order,
+		     &(struct alert_findings){ problems, is_blind, &blind, blind, NOW, brief_of });
 }
 
 /* Each letter is a problem, whose text differs in each check. `p` is a long pause. A digit after it
@@ -56,7 +67,7 @@ static void add_owed(const struct alert_order *order, const char *alert, struct 
 	for (size_t i = 0; i < order->memory.n_problems; i++) {
 		const struct alert_problem *entry = &order->memory.problems[i];
 
-		if (alert_is_owed(entry, alert))
+		if (alert_is_owed(entry, &(struct alert){ .name = (char *)alert }))
 			strbuf_printf(out, "%c%s", "-+="[entry->open + entry->repeated],
 				      entry -> problem.object);
 	}
@@ -116,7 +127,8 @@ static void test_histories(void)
 			if (!owed.size || strchr(letters, '!'))
 				continue;
 			strbuf_printf(&sent, "%d%s ", second, owed.text);
-			alert_delivered(&order->memory, "ops");
+			alert_delivered(&order->memory, &(struct alert){ .name = (char *)"ops" },
+					true);
 		}
 		is(sent.text ?: "", histories[i].sent, histories[i].name);
 	}
@@ -134,7 +146,7 @@ static void test_alerts(void)
 	check(order, 17, "a");
 	is_int(order->memory.check_ms, 3000, "one is due when a problem has lasted 20 s");
 	check(order, 20, "a");
-	alert_delivered(&order->memory, "ops");
+	alert_delivered(&order->memory, &(struct alert){ .name = (char *)"ops" }, true);
 	check(order, 35, "a");
 	owes(order, "ops", "", "an alert that has its message");
 	owes(order, "chat", "+a", "does not keep another from getting it");
@@ -154,7 +166,7 @@ static void test_merge(void)
 
 	check(alone, 0, "a");
 	check(alone, 20, "ab");
-	alert_delivered(&alone->memory, "ops");
+	alert_delivered(&alone->memory, &(struct alert){ .name = (char *)"ops" }, true);
 	ok(alert_memory_is_unshared(&alone->memory), "the store lacks what was sent without it");
 	check(stored, 0, "");
 	alert_memory_merge(&stored->memory, &alone->memory);
@@ -258,9 +270,90 @@ static void test_causes(void)
 			check_causes(order, (int)strtol(*step, NULL, 10), *step);
 			if (alert_message(order, &alert, NOW, &message))
 				strbuf_puts(&sent, message.body);
-			alert_delivered(&order->memory, "ops");
+			alert_delivered(&order->memory, &alert, false);
 		}
 		is(sent.text ?: "", rows[i].sent, rows[i].name);
+	}
+}
+
+/* --- what a chat gets, and when */
+
+static void check_chat(struct alert_order *order, int second, const char *letters)
+{
+	static const struct {
+		const char *what, *object;
+		enum problem_kind kind;
+	} kinds[] = {
+		{ "s", "a/s", PROBLEM_SITE_DOWN },	   { "t", "a/t", PROBLEM_SITE_DOWN },
+		{ "b", "b/b", PROBLEM_SITE_DOWN },	   { "e", "a/s", PROBLEM_SITE_ERRORS },
+		{ "m", "m", PROBLEM_MACHINE_UNREACHABLE }, { "d", "d", PROBLEM_DISK_FULL },
+		{ "c", "c", PROBLEM_CLOCK_SKEWED },	   { "r", "a/r", PROBLEM_STANDBY_MISSING },
+		{ "R", "a/r", PROBLEM_STANDBY_MISSING },
+	};
+	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		if (strstr(letters, kinds[i].what))
+			problem_add(&list, kinds[i].kind, OBJECT_OF(kinds[i].object), NEXT_NONE,
+				    "%s", kinds[i].what);
+	decide(order, &list, second, false);
+}
+
+/* Returns the time and the lines of each message. */
+static char *chat_history(const char *history, enum alert_format format)
+{
+	_cleanup_(alert_order_freep) struct alert_order *order = order_new(TARGET("ops"));
+	_cleanup_(strv_freep) char **checks = strv_split(history, " ");
+	struct alert *alert = &order->targets[0].alert;
+	struct strbuf sent = STRBUF_INIT;
+
+	alert->format = (int)format;
+	for (char **step = checks; *step; step++) {
+		_cleanup_(alert_message_clear) struct alert_message message = { 0 };
+		const int second = (int)strtol(*step, NULL, 10);
+
+		check_chat(order, second, *step);
+		if (alert_message(order, alert, NOW, &message))
+			strbuf_printf(&sent, "%d %s", second,
+				      format == ALERT_JSON ? "" : message.body);
+		alert_delivered(&order->memory, alert, message.body);
+	}
+	return strbuf_steal(&sent);
+}
+
+static void test_chat(void)
+{
+	static const char *const rows[][4] = {
+		{ "a later problem waits 5 min", "0:d 20:dc 40:dc 319:dc 320:dc",
+		  "20 problem: d\n320 problem: c\n", "20 40 " },
+		{ "and is not sent if it ends before", "0:d 20:dc 40:dc 60:d 400:d",
+		  "20 problem: d\n", "20 40 60 " },
+		{ "a machine or a site is sent at once, with what has waited",
+		  "0:d 20:dc 40:dcm 60:dcms 80:dcms",
+		  "20 problem: d\n60 problem: c\nproblem: m\n80 problem: s\n", "20 40 60 80 " },
+		{ "the end of an outage is sent with its last site, apart from a branch",
+		  "0:stb 20:stb 40:tb 60:b",
+		  "20 problem: s\nproblem: t\nproblem: branch b is down: b\n60 ended: s\nended: "
+		  "t\n",
+		  "20 40 60 " },
+		{ "the errors of a site that is down are left out",
+		  "0:s 20:se 40:se 60: 400:", "20 problem: s\n60 ended: s\n", "20 40 60 " },
+		{ "unless they outlast it", "0:s 20:se 40:se 60:e 150:e",
+		  "20 problem: s\n60 ended: s\n150 problem: e\n", "20 40 60 " },
+		{ "what a schedule repairs is not sent", "0:r 20:r 600:r 900:", "", "20 900 " },
+		{ "unless that fails", "0:r 20:r 900:R 1300:", "900 problem: R\n1300 ended: R\n",
+		  "20 1300 " },
+		{ "an end that has waited is still sent after a short return",
+		  "0:d 20:d 590:dm 610:dm 615:m 620:dm 640:dm 650:m 1000:m",
+		  "20 problem: d\n610 problem: m\n1000 ended: d\n", "20 610 615 640 650 " },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *chat = chat_history(rows[i][1], ALERT_NTFY);
+		_cleanup_free_ char *program = chat_history(rows[i][1], ALERT_JSON);
+
+		is(chat, rows[i][2], rows[i][0]);
+		is(program, rows[i][3], "  a program gets each change");
 	}
 }
 
@@ -477,6 +570,7 @@ int main(void)
 	test_merge();
 	test_limits();
 	test_causes();
+	test_chat();
 	test_hidden();
 	test_hidden_by_deploy();
 	test_formats();

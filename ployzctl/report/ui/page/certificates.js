@@ -1,6 +1,6 @@
 // The view `certificates`: the state and the expiry of each host's certificate.
 import { h } from './dom.js';
-import { badge, empty, heading, link, loaded, muted, notice, table, time } from './parts.js';
+import { badge, empty, heading, link, loaded, muted, notice, outside, routeUrl, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Certificate, Cluster, State, View } from './model.js' */
 
@@ -14,11 +14,12 @@ function stateOf({ state, usable, problem }) {
 /** @param {Cluster} cluster @param {Certificate} view */
 function row(cluster, view) {
 	const { host, namespace, kind, certificate, renew_s: renewal, problem } = view;
+	const url = routeUrl({ key: `${host}/`, options: { tls: true } });
 
 	return {
 		key: host,
 		cells: [
-			host,
+			url ? h('a', outside(url), host) : host,
 			link(['namespaces', namespace], namespace),
 			[badge(stateOf(view)), problem && h('div', {}, cluster.named(problem))],
 			[kind, certificate?.issuer && h('div', { class: 'muted' }, certificate.issuer)],

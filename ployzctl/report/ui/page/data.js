@@ -98,8 +98,8 @@ function volumeRow(cluster, namespace, volume, listed) {
 /** @param {Cluster} cluster @param {{ namespace: string, volume: Volume }[]} volumes */
 function volumeTable(cluster, volumes) {
 	// The next step of such a problem names the copy with which each volume can continue.
-	const problems = cluster.status?.problems.filter(
-		({ kind, object }) => kind === 'machine-unreachable' && volumes.some(({ volume }) => volume.machine === object)) ?? [];
+	const problems = cluster.status?.digest.filter(
+		({ root: { kind, object } }) => kind === 'machine-unreachable' && volumes.some(({ volume }) => volume.machine === object)) ?? [];
 
 	return loaded(cluster, topic('copies'), listed => [
 		listed.silent.length > 0 && notice('warn', `The copies on ${listed.silent.map(cluster.nameOf).join(', ')} cannot be listed.`),

@@ -1,15 +1,32 @@
 // Draws columns of boxes, with a line from a box to each box that it uses in the next column.
 import { h, svg } from './dom.js';
+import { outside } from './parts.js';
 
 const WIDTH = 264, HEIGHT = 56, GAP_X = 96, GAP_Y = 14, TOP = 30, CHARACTERS = 30;
 const NARROW = 720; // as in style.css
 
-/** @typedef {{ key: string, title: string, detail: string, tone: import('./model.js').Tone, to?: string[] }} Box */
+/** @typedef {{ key: string, title: string, detail: string, tail?: string, href?: string, tone: import('./model.js').Tone, to?: string[] }} Box */
 /** @typedef {{ title: string, boxes: Box[] }} Column */
 
 /** @param {string} text @param {number} room */
 function shortened(text, room) {
 	return text.length > room ? `${text.slice(0, room - 1)}…` : text;
+}
+
+/** A tail that is too long loses its beginning, because an image's name and tag are at its end. @param {Box} box */
+function detailOf({ detail, tail }) {
+	const room = CHARACTERS + 8, left = Math.max(room - detail.length - 3, 2);
+
+	if (!tail) return shortened(detail, room);
+	const name = tail.replace(/(@sha256:[0-9a-f]{7})[0-9a-f]+$/, '$1');
+	return `${detail} · ${name.length > left ? `…${name.slice(1 - left)}` : name}`;
+}
+
+/** @param {Box} box */
+function titleOf({ title, href }) {
+	const text = svg('text', { class: 'name', x: 22, y: 24 }, shortened(title, CHARACTERS));
+
+	return href ? svg('a', outside(href), text) : text;
 }
 
 /** @param {Column[]} columns */
@@ -30,12 +47,12 @@ function drawing(columns) {
 	return svg('svg', { class: 'diagram', width, height, viewBox: `0 0 ${width} ${height}` },
 		columns.map(({ title }, column) => svg('text', { class: 'column', x: 1 + column * (WIDTH + GAP_X), y: 14 }, title)),
 		edges,
-		[...placed.values()].map(({ key, title, detail, tone, x, y }) => svg('g', { class: tone, 'data-key': key, transform: `translate(${x} ${y})` },
-			svg('title', {}, `${title}: ${detail}`),
+		[...placed.values()].map(box => svg('g', { class: box.tone, 'data-key': box.key, transform: `translate(${box.x} ${box.y})` },
+			svg('title', {}, `${box.title}: ${[box.detail, box.tail].filter(Boolean).join(' · ')}`),
 			svg('rect', { class: 'box', width: WIDTH, height: HEIGHT, rx: 8 }),
 			svg('rect', { class: 'edge', x: 8, y: 10, width: 4, height: HEIGHT - 20, rx: 2 }),
-			svg('text', { class: 'name', x: 22, y: 24 }, shortened(title, CHARACTERS)),
-			svg('text', { class: 'detail', x: 22, y: 42 }, shortened(detail, CHARACTERS + 8)))));
+			titleOf(box),
+			svg('text', { class: 'detail', x: 22, y: 42 }, detailOf(box)))));
 }
 
 /** On a narrow screen, the columns are below each other, without lines. @param {string} label @param {Column[]} all */

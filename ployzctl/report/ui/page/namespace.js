@@ -3,16 +3,31 @@ import { diagram } from './diagram.js';
 import { h } from './dom.js';
 import { bytes, counted, duration, now } from './format.js';
 import { readiness } from './model.js';
-import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, section, table, time, unknownNamespace } from './parts.js';
+import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, outside, routeUrl, section, table, time, unknownNamespace } from './parts.js';
 import { plot } from './plot.js';
 import { entries, store, topic } from './store.js';
-/** @import { Address, Cluster, Head, Point, Replica, Start, View } from './model.js' */
+/** @import { Address, Cluster, Head, Point, Replica, Route, Start, State, View } from './model.js' */
 
 const SITE_KINDS = ['site-down', 'site-errors'];
 
 /** @param {string} namespace */
 function isPaused(namespace) {
 	return entries('intent', 'route_pause').some(pause => pause.namespace === namespace && pause.paused);
+}
+
+/** Ready replicas do not make a namespace well while its site fails. @param {Cluster} cluster @param {string} namespace @returns {State} */
+function namespaceState({ status, replicas }, namespace) {
+	const state = readiness(replicas.get(namespace) ?? []);
+	const fails = status?.problems.some(({ kind, object }) => SITE_KINDS.includes(kind ?? '') && object?.startsWith(`${namespace}/`));
+
+	return fails ? { label: `site fails, ${state.label}`, tone: 'bad' } : state;
+}
+
+/** @param {Route} route */
+function routeLink(route) {
+	const url = routeUrl(route);
+
+	return url ? h('a', outside(url), route.key) : route.key;
 }
 
 /** @param {Cluster['nameOf']} nameOf @param {string} namespace */
@@ -23,20 +38,22 @@ function publishedPorts(nameOf, namespace) {
 
 /** @param {Cluster['nameOf']} nameOf @param {Head} head */
 function hosts(nameOf, { namespace, routes = [] }) {
-	const all = [...routes.map(route => route.key), ...publishedPorts(nameOf, namespace).map(({ label, where }) => `${label} ${where}`)];
+	const all = [...routes.map(routeLink), ...publishedPorts(nameOf, namespace).map(({ label, where }) => `${label} ${where}`)];
 
 	if (!all.length) return muted('none');
 	return [all[0], all.length > 1 && muted(` and ${all.length - 1} more`)];
 }
 
 /** @param {Cluster} cluster */
-export function namespaceTable({ heads, replicas, nameOf }) {
+export function namespaceTable(cluster) {
+	const { heads, nameOf } = cluster;
+
 	if (!heads.length) return empty('Nothing is deployed yet. In the directory of a Compose project, run ', command('ployzctl deploy'));
 	return table(['Namespace', 'Replicas', 'Routes', 'Revision', 'Last change'], heads.map(head => ({
 		key: head.namespace,
 		cells: [
 			[link(['namespaces', head.namespace], head.namespace), head.lineage && muted(` branch of ${head.lineage.source}`)],
-			badge(readiness(replicas.get(head.namespace) ?? [])),
+			badge(namespaceState(cluster, head.namespace)),
 			[hosts(nameOf, head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
 			head.revision ? link(['deploys', head.namespace], head.revision) : muted('none'),
 			head.revision ? [time(head.at), ` by ${nameOf(head.operator)}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
@@ -61,7 +78,7 @@ function structure(cluster, head, replicas) {
 				const fails = cluster.status?.problems.some(({ kind, object }) => SITE_KINDS.includes(kind ?? '') && object === `${namespace}/${key}`);
 				const tone = fails ? 'bad' : stateOf(service).tone;
 
-				return { key: `route ${key}`, title: key, detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}${fails ? ': failing' : ''}`,
+				return { key: `route ${key}`, title: key, href: routeUrl({ key, options }), detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}${fails ? ': failing' : ''}`,
 					tone: held ? 'warn' : tone, to: [`service ${service}`] };
 			}), ...ports.map(({ label, service, where }) => ({
 				key: `port ${service} ${label}`, title: label, detail: `to ${service} ${where}`, tone: stateOf(service).tone, to: [`service ${service}`],
@@ -69,7 +86,7 @@ function structure(cluster, head, replicas) {
 		}, {
 			title: 'Services',
 			boxes: services.map(({ name }) => ({
-				key: `service ${name}`, title: name, detail: [stateOf(name).label, layout[name]?.image].filter(Boolean).join(' · '),
+				key: `service ${name}`, title: name, detail: stateOf(name).label, tail: layout[name]?.image,
 				tone: stateOf(name).tone, to: layout[name]?.volumes.map(volume => `volume ${volume}`),
 			})),
 		}, {
@@ -176,7 +193,7 @@ export function namespaceView(cluster, { path: [namespace] }) {
 			heading(namespace, head.revision ? [
 				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,
 				head.lineage && [' · branch of ', link(['namespaces', head.lineage.source], head.lineage.source)],
-			] : 'Nothing is committed yet.', badge(readiness(replicas))),
+			] : 'Nothing is committed yet.', badge(namespaceState(cluster, namespace))),
 			head.open && notice('busy', `Deploy ${head.open.deploy} is open. `, link(['deploys', namespace, head.open.deploy], 'Follow it')),
 			isPaused(namespace) && notice('warn', 'The routes show a maintenance page. To end that, run ', command(`ployzctl route resume ${namespace}`)),
 			section('Structure', structure(cluster, head, replicas)),

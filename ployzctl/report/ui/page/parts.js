@@ -3,7 +3,7 @@ import { h } from './dom.js';
 import { relative } from './format.js';
 import { store } from './store.js';
 /** @import { Child } from './dom.js' */
-/** @import { Cluster, Problem, State, Tone } from './model.js' */
+/** @import { Cluster, Item, Route, State, Tone } from './model.js' */
 
 /** @param {(string | number)[]} path @param {Record<string, string>} [query] */
 export function address(path, query) {
@@ -112,52 +112,49 @@ export function folded(items, shown, draw) {
 	return [draw(items.slice(0, shown)), rest.length > 0 && h('details', {}, h('summary', {}, `${rest.length} more`), draw(rest))];
 }
 
-/** Gives each of many alternatives its own line. @param {string} text */
-function steps(text) {
-	const parts = text.match(/(?:`[^`]*`|(?!; ).)+/gsu)?.map(part => part.replace(/^ /, '')) ?? [];
+/** @param {Cluster} cluster @param {string[]} clauses */
+function steps(cluster, clauses) {
+	const parts = clauses.map(clause => step(cluster.named(clause)));
 
-	if (parts.length < 3) return h('p', {}, muted('Next: '), step(text));
-	return [h('p', {}, muted('Next:')), h('ul', { class: 'steps' }, parts.map(part => h('li', {}, step(part))))];
+	if (parts.length < 2) return parts.map(part => h('p', {}, muted('Next: '), part));
+	return [h('p', {}, muted('Next:')), h('ol', { class: 'steps' }, parts.map(part => h('li', {}, part)))];
 }
 
-/** Returns the problems of each cause; what visitors get comes first. @param {Problem[]} problems */
-function problemGroups(problems) {
-	/** @type {Map<string, Problem[]>} */
-	const groups = new Map();
+/** @type {Record<Item['harm'], { tone: Tone, tag?: string }>} */
+const HARMS = { site: { tone: 'bad', tag: 'visitors' }, data: { tone: 'warn', tag: 'data at risk' }, other: { tone: 'unknown' }, branch: { tone: 'idle' } };
 
-	for (const problem of problems) {
-		const { kind, object } = problem.cause ?? problem;
-		const key = `${kind} ${object}`;
-		const group = groups.get(key) ?? [];
+/** @param {Cluster} cluster @param {Item} item */
+function problemItem(cluster, item) {
+	const { tone, tag } = HARMS[item.harm];
+	const rest = [...item.also, ...item.folded];
 
-		// Two causes may have the same kind and object.
-		if (!problem.cause && group.some(other => !other.cause)) groups.set(problem.what, [problem]);
-		else groups.set(key, [...group, problem]);
-	}
-	return [...groups.values()];
-}
-
-/** @param {Cluster} cluster @param {Problem[]} group */
-function problemItem(cluster, group) {
-	const first = /** @type {Problem} */ (group[0]);
-	const cause = group.find(problem => !problem.cause) ?? first;
-	const rest = group.filter(problem => problem !== first && problem !== cause);
-
-	return h('li', {},
-		mark('bad'),
+	return h('li', { class: `harm-${item.harm}` },
+		mark(tone),
 		h('div', {},
-			h('p', { class: 'what' }, cluster.named(first.what)),
-			cause !== first && h('p', { class: 'cause' }, muted(first.kind === 'site-errors' ? 'Likely cause: ' : 'Cause: '), cluster.named(cause.what)),
-			cause.next && steps(cluster.named(cause.next)),
+			h('p', { class: 'what' }, cluster.named(item.what), tag && [' ', h('span', { class: 'tag' }, tag)]),
+			item.cause && h('p', { class: 'cause' }, muted(`${item.cause_label}: `), cluster.named(item.cause)),
+			steps(cluster, item.steps),
 			rest.length > 0 && h('details', {},
-				h('summary', {}, `${rest.length} more with this cause`),
-				h('ul', { class: 'steps' }, rest.map(({ what }) => h('li', {}, cluster.named(what)))))),
-		cause.since && muted(time(cause.since)));
+				h('summary', {}, `${rest.length} more`),
+				h('ul', { class: 'steps' }, rest.map(what => h('li', {}, cluster.named(what)))))),
+		item.root.since && muted(time(item.root.since)));
 }
 
-/** @param {Cluster} cluster @param {Problem[]} problems */
-export function problemList(cluster, problems) {
-	return folded(problemGroups(problems), 5, some => h('ul', { class: 'card problems' }, some.map(group => problemItem(cluster, group))));
+/** @param {Cluster} cluster @param {Item[]} items */
+export function problemList(cluster, items) {
+	return folded(items, 5, some => h('ul', { class: 'card problems' }, some.map(item => problemItem(cluster, item))));
+}
+
+/** Returns the address of a route for a browser, unless it has no single host. @param {Omit<Route, 'service'>} route */
+export function routeUrl({ key, options }) {
+	const [, host, path] = key.match(/^([a-z0-9][a-z0-9.-]*)(\/.*)$/s) ?? [];
+
+	return host && host !== 'tcp' && host !== 'tls' ? `${options?.tls ? 'https' : 'http'}://${host}${encodeURI(path)}` : undefined;
+}
+
+/** The attributes of a link to a site, which learns nothing of this page. @param {string} href */
+export function outside(href) {
+	return { href, target: '_blank', rel: 'noopener noreferrer' };
 }
 
 /** A choice between addresses. @param {string} label @param {{ text: string, href: string, current: boolean }[]} options */

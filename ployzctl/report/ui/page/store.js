@@ -5,6 +5,7 @@ import { now, setClock } from './format.js';
 const RETRY_MS = 1000;
 const SILENCE_MS = 5000; // ployzctl sends an event every second
 const TOO_MANY_PAGES = 429;
+const MOVING = 503;
 const LINES_MAX = 2000;
 const SAMPLES_MAX = 1800;
 
@@ -203,6 +204,7 @@ export function watch(keys) {
 /** Resolves to the status of a refusal. @param {AbortController} controller */
 async function read(controller) {
 	const response = await get('stream', controller.signal);
+	if (response.status === MOVING) throw new Error('ployzctl is connecting to another host');
 	if (!response.ok || !response.body) {
 		Object.assign(store, { connection: 'refused', refusal: (await response.text()).trim() });
 		return response.status;

@@ -155,6 +155,7 @@ my @RULES = (
 	[ 'name' => sub { is_gained and states qr/host name is \Q$difference->{subject}\E(?![\w.])/ } ],
 	[ 'name' => sub { is_gained and is_link and states qr/(every|all) services?/ and is_about $difference->{subject}, 'links' } ],
 	[ 'name' => sub { is_gained and subject_is qr/^nas\b/ and states qr/only internal networks .* can resolve/ and is_internal } ],
+	[ 'name' => sub { is_gained and (service->{network_mode} // '') eq 'host' and states qr/host's network also resolves/ } ],
 	[ 'name' => sub { is_lost and is_in_external_network and states qr/`external` has no effect/ } ],
 	[ 'name' => sub { subject_is qr/^nas$/ and is_ignored 'dns_search' } ],
 

@@ -1,0 +1,42 @@
+/* Describes the Git commit from which a project is deployed. */
+#include "ployzctl/app/project/project.h"
+
+#define SUBJECT_BYTES 200
+
+/* The options keep Git from writing to the checkout, and from starting its monitor. */
+#define GIT(directory, ...)                                                                \
+	builder_output(environ, (const char *[]){ "git", "--no-optional-locks", "-c",      \
+						  "core.fsmonitor=false", "-C", directory, \
+						  __VA_ARGS__, NULL })
+
+/* A directory without a tracked file, such as an ignored one, is no part of the commit. */
+static bool is_tracked(const char *directory)
+{
+	_cleanup_free_ char *entries = GIT(directory, "ls-tree", "--name-only", "HEAD");
+
+	return entries && *entries;
+}
+
+char *checkout_describe(const struct compose *c)
+{
+	_cleanup_free_ char *commit = NULL, *changes = NULL, *subject = NULL, *cut = NULL;
+	const char *state = "";
+	size_t length = 0;
+
+	if (strv_contains(c->options->files, "-") || !is_tracked(c->directory))
+		return NULL;
+	commit = GIT(c->directory, "log", "-1", "--no-show-signature", "--encoding=UTF-8",
+		     "--format=%h %s");
+	if (!commit)
+		return NULL;
+	changes = GIT(c->directory, "status", "--porcelain", "--untracked-files=normal");
+	if (!changes)
+		state = ", perhaps with uncommitted changes";
+	else if (*changes)
+		state = " with uncommitted changes";
+	commit[strcspn(commit, "\n")] = '\0';
+	length = strcspn(commit, " ");
+	subject = terminal_escape(commit + length + (commit[length] == ' '));
+	cut = str_cut(subject, SUBJECT_BYTES);
+	return xasprintf("commit %.*s%s%s%s", (int)length, commit, state, *cut ? ": " : "", cut);
+}

@@ -1,0 +1,179 @@
+/* Ends a failover on a terminal: what works, what is lost, what is down, and the next steps. */
+#include "ployzctl/data/failover/failover.h"
+
+#include "ployzctl/client/gateway/hosts.h"
+#include "ployzctl/core/screen.h"
+
+struct result {
+	const struct failover_task *failover;
+	const struct risk_loss *agreed, *left;
+	char **down;	      /* the namespaces that have a line in `missing` */
+	char **down_branches; /* the same for branches */
+	char **faults;	      /* the lines of `down` */
+	char **misdirected;   /* the results of hosts_of_machine() */
+};
+
+static void result_clear(struct result *result)
+{
+	strv_free(result->down);
+	strv_free(result->down_branches);
+	strv_free(result->faults);
+	strv_free(result->misdirected);
+}
+
+/* Each line begins with `service NAMESPACE/` or `volume NAMESPACE/`. */
+static void sort_missing(struct result *result, char *const *missing)
+{
+	for (; missing && *missing; missing++) {
+		const char *name = *missing + strcspn(*missing, " ") + 1;
+		char *ns = xstrndup(name, strcspn(name, "/"));
+		const bool is_branch = strv_contains(result->failover->view.branches, ns);
+
+		strv_push_unique(is_branch ? &result->down_branches : &result->down, ns);
+		if (!is_branch)
+			strv_push(&result->faults, xstrdup(*missing));
+	}
+}
+
+static void look_up_hosts(struct result *result)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot =
+		hosts_read(result->failover->ctl, &(struct snapshot_tap){ .quiet = true });
+	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
+
+	if (!snapshot)
+		return;
+	hosts_look_up(snapshot, &addresses);
+	hosts_warn_of_unanswered(&addresses);
+	for (char **machine = result->agreed->machines; *machine; machine++) {
+		char *text = hosts_of_machine(&addresses, snapshot, *machine);
+
+		if (text)
+			strv_push(&result->misdirected, text);
+	}
+}
+
+static bool is_back(const struct result *result, const char *ns)
+{
+	return consent_deploy(result->agreed, ns) && !strv_contains(result->down, ns) &&
+	       !strv_contains(result->down_branches, ns) &&
+	       !pairs_get(&result->failover->doubts, ns);
+}
+
+static void print_back(const struct result *result, bool is_complete)
+{
+	const struct risk_loss *agreed = result->agreed;
+	_cleanup_(strv_freep) char **names = NULL, **sites = NULL;
+	_cleanup_free_ char *machines = machines_phrase(agreed->machines);
+	_cleanup_free_ char *phrase = NULL, *list = NULL;
+
+	for (size_t i = 0; i < agreed->n_deploys; i++)
+		if (is_back(result, agreed->deploys[i].ns))
+			strv_push(&names, xstrdup(agreed->deploys[i].ns));
+	for (size_t i = 0; i < agreed->n_services; i++)
+		if (is_back(result, agreed->services[i].ns))
+			risk_add_sites(&agreed->services[i], &sites);
+	phrase = screen_phrase("namespace", "namespaces", names);
+	list = screen_names(sites);
+	if (is_complete)
+		terminal_line(stdout, "%s %s",
+			      names ? "all services are back from" : "no service is left on",
+			      machines);
+	else if (names)
+		terminal_line(stdout, "%s %s back", phrase, names[1] ? "are" : "is");
+	if (sites)
+		terminal_line(stdout, "  the other machines serve %s", list);
+	if (sites && result->misdirected)
+		terminal_line(stdout,
+			      "  visitors reach them only after you change the DNS records");
+	else if (sites)
+		terminal_line(stdout, "  visitors who use the address of %s need another one",
+			      machines);
+}
+
+static bool is_left(const struct risk_loss *left, const struct risk_volume *volume)
+{
+	for (size_t i = 0; i < left->n_volumes; i++)
+		if (streq(left->volumes[i].ns, volume->ns) &&
+		    streq(left->volumes[i].volume, volume->volume))
+			return true;
+	return false;
+}
+
+static void print_lost(const struct result *result)
+{
+	_cleanup_(strv_freep) char **empty = NULL;
+	_cleanup_free_ char *phrase = NULL, *time = NULL;
+	uint64_t oldest_usec = UINT64_MAX;
+	size_t count = 0;
+
+	for (size_t i = 0; i < result->agreed->n_volumes; i++) {
+		const struct risk_volume *volume = &result->agreed->volumes[i];
+		uint64_t usec = 0;
+
+		if (is_left(result->left, volume))
+			continue;
+		if (volume->copy == RISK_NO_COPY) {
+			strv_push(&empty, xasprintf("%s/%s", volume->ns, volume->volume));
+			continue;
+		}
+		count++;
+		if (time_parse(volume->taken ?: "", &usec) < 0)
+			usec = 0;
+		oldest_usec = MIN2(oldest_usec, usec);
+	}
+	phrase = screen_phrase("volume", "volumes", empty);
+	time = oldest_usec ? status_due_text((int64_t)(oldest_usec / 1000000))
+			   : xstrdup("an unknown time");
+	if (count == 1)
+		terminal_line(stdout, "1 volume has lost the writes since %s", time);
+	else if (count)
+		terminal_line(stdout,
+			      "%zu volumes have lost their last writes, at most those since %s",
+			      count, time);
+	if (empty)
+		terminal_line(stdout, "%s had no copy, and began empty", phrase);
+}
+
+static void print_down(const struct result *result, const char *hint)
+{
+	struct ployzctl *ctl = result->failover->ctl;
+	const struct pairs *doubts = &result->failover->doubts;
+	char *const *branches = result->down_branches;
+	_cleanup_free_ char *machines = machines_phrase(result->agreed->machines);
+	_cleanup_free_ char *down = screen_phrase("namespace", "namespaces", result->down);
+	_cleanup_free_ char *phrase = screen_phrase("branch", "branches", branches);
+
+	for (size_t i = 0; i < doubts->count; i++)
+		if (!strv_contains(result->down, doubts->items[i].key) &&
+		    !strv_contains(branches, doubts->items[i].key))
+			terminal_line(stdout, "namespace %s may still be down: %s",
+				      doubts->items[i].key, doubts->items[i].value);
+	if (result->down) {
+		session_refuse_details(FAILURE_FAILED, NULL, result->faults,
+				       "cannot bring all of %s back from %s", down, machines);
+		screen_next(ctl, stderr, "%s", hint);
+	}
+	if (branches)
+		terminal_line(stdout, "%s %s not back", phrase, branches[1] ? "are" : "is");
+}
+
+void result_print(const struct failover_task *failover, const struct risk_loss *left,
+		  char *const *missing, const char *hint)
+{
+	_cleanup_(result_clear) struct result result = { .failover = failover,
+							 .agreed = failover->agreed->losses,
+							 .left = left };
+	struct ployzctl *ctl = failover->ctl;
+
+	sort_missing(&result, missing);
+	if (result.agreed->n_deploys)
+		look_up_hosts(&result);
+	for (char **hosts = result.misdirected; hosts && *hosts; hosts++)
+		screen_next(ctl, stderr, "change the DNS records: %s", *hosts);
+	print_back(&result, !missing && !failover->doubts.count);
+	print_lost(&result);
+	print_down(&result, hint);
+	if (result.agreed->n_deploys || missing)
+		screen_next(ctl, stderr, "run `ployzctl doctor` for what remains");
+}
