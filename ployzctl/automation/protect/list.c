@@ -225,7 +225,8 @@ static void add_standby(const struct listing *l, const char *object,
 	_cleanup_free_ char *name = xasprintf("%s/%s", site->ns, site->volume);
 	_cleanup_free_ char *age = age_of(site->taken, l->now_usec);
 	const struct head *head = snapshot_head(l->status->snapshot, site->ns)->head;
-	_cleanup_free_ char *times = pacing_text(row, head, head_volume(head, site->volume, NULL));
+	const struct head_volume *volume = head_volume(head, site->volume, NULL);
+	_cleanup_free_ char *times = pacing_text(row, head, volume);
 	uint64_t taken_usec = 0;
 
 	if (add_stopped(l, object, row) || add_problem(l, object, PROBLEM_VOLUME_REWOUND, name) ||
@@ -242,9 +243,9 @@ static void add_standby(const struct listing *l, const char *object,
 	    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age, row->name,
 		      times),
 	    failover_step(l, site));
-	last_item(l)->is_usual =
-		streq(last_item(l)->next, NEXT_FAILOVER) &&
-		!pacing_delay_usec(row, head, head_volume(head, site->volume, NULL));
+	last_item(l)->is_usual = streq(last_item(l)->next, NEXT_FAILOVER);
+	last_item(l)->is_paced = pacing_delay_usec(row, head, volume) > 0;
+	last_item(l)->machine = volume->machine;
 	last_item(l)->age_usec = l->now_usec - MIN2(taken_usec, l->now_usec);
 }
 

@@ -47,8 +47,11 @@ struct protect_item {
 	char *object, *detail;
 	char *next; /* may be NULL */
 	bool protected_;
-	bool is_usual;	   /* it is protected without a caveat; not encoded */
-	uint64_t age_usec; /* of a standby; not encoded */
+	bool is_usual; /* it is protected without a caveat; not encoded */
+	/* Of a standby; not encoded. */
+	uint64_t age_usec;
+	bool is_paced;	     /* it is refreshed less often than its schedule runs */
+	const char *machine; /* of its volume; borrowed */
 };
 struct protect_list {
 	struct protect_item *items;

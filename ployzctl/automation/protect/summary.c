@@ -4,6 +4,7 @@
 #include "ployzctl/core/screen.h"
 
 #define VOLUME "volume "
+#define PLACEHOLDER "MACHINE"
 
 static void print_volumes(const struct standby_sites *sites)
 {
@@ -66,7 +67,7 @@ static void print_usual(const struct protect_list *list)
 	_cleanup_(strv_freep) char **names = NULL;
 	_cleanup_free_ char *age = NULL, *line = NULL;
 	uint64_t oldest_usec = 0;
-	size_t volumes = 0;
+	size_t volumes = 0, paced = 0;
 
 	for (size_t i = 0; i < list->n_items; i++) {
 		const struct protect_item *item = &list->items[i];
@@ -75,6 +76,7 @@ static void print_usual(const struct protect_list *list)
 			strv_push(&names, xstrdup(item->object));
 		} else if (item->is_usual) {
 			volumes++;
+			paced += item->is_paced;
 			oldest_usec = MAX2(oldest_usec, item->age_usec);
 		}
 	}
@@ -87,19 +89,34 @@ static void print_usual(const struct protect_list *list)
 	else if (volumes)
 		terminal_line(stdout, "  %zu volumes, whose standbys are up to %s old", volumes,
 			      age);
+	if (paced)
+		terminal_line(stdout,
+			      "    long pauses make the refresh of %zu of them less frequent",
+			      paced);
 }
 
 static bool is_alike(const struct protect_item *a, const struct protect_item *b)
 {
 	return a->protected_ == b->protected_ && streq(a->detail, b->detail) &&
-	       streq(a->next, b->next);
+	       streq(a->next, b->next) && streq(a->machine, b->machine);
+}
+
+/* Fills in the machine. The caller frees the result. */
+static char *step_of(const struct protect_item *item)
+{
+	const char *at = item->machine && item->next ? strstr(item->next, PLACEHOLDER) : NULL;
+
+	if (!at)
+		return xstrdup(item->next);
+	return xasprintf("%.*s%s%s", (int)(at - item->next), item->next, item->machine,
+			 at + strlen(PLACEHOLDER));
 }
 
 /* Prints nothing if an earlier item has printed this line. */
 static void print_alike(const struct protect_list *list, const struct protect_item *first)
 {
 	_cleanup_(strv_freep) char **objects = NULL;
-	_cleanup_free_ char *names = NULL;
+	_cleanup_free_ char *names = NULL, *step = step_of(first);
 
 	for (size_t i = 0; i < list->n_items; i++) {
 		if (!is_alike(first, &list->items[i]))
@@ -110,7 +127,7 @@ static void print_alike(const struct protect_list *list, const struct protect_it
 	}
 	names = screen_names(objects);
 	terminal_line(stdout, "  %s: %s", names, first->detail);
-	screen_print_steps(stdout, "    next  ", first->next);
+	screen_print_steps(stdout, "    next  ", step);
 }
 
 static void print_part(const struct protect_list *list, bool protected_, const char *title)

@@ -305,13 +305,16 @@ static void print_clean_up(const struct deploy *record)
 
 	for (size_t i = 0; i < record->n_left; i++)
 		strv_push_unique(&machines, xstrdup(record->left[i].machine));
-	for (char **machine = machines; machine && *machine; machine++)
-		terminal_line(
-			stdout,
-			"machine %s keeps its old containers (exit code %d); if it returns, run "
-			"`ployzctl deploy sweep %s`; if it never will, run `ployzctl machine rm "
-			"--force %s`",
-			*machine, EXIT_CLEANUP_PENDING, record->ns, *machine);
+	for (char **machine = machines; machine && *machine; machine++) {
+		_cleanup_free_ char *next = xasprintf(
+			"if it returns, run `ployzctl deploy sweep %s`; if it never will, "
+			"run `ployzctl machine rm --force %s`",
+			record->ns, *machine);
+
+		terminal_line(stdout, "machine %s keeps its old containers (exit code %d)",
+			      *machine, EXIT_CLEANUP_PENDING);
+		screen_print_steps(stdout, "  ", next);
+	}
 }
 
 static bool has_routes(const struct manifest *manifest)

@@ -318,33 +318,36 @@ static char *brief_slots(const struct plan *plan, const struct plan_slot *like)
 			 slot_action_names[like->action], count, list, stops ? ", stop-first" : "");
 }
 
-/* Whether the warning only repeats that a machine does not answer. */
-static bool is_about_absence(const struct plan *plan, const char *text)
+static bool has_kind(const struct plan *plan, const char *text, enum warning_kind kind)
 {
-	for (size_t i = 0; i < plan->n_warning_details; i++) {
-		const struct warning *warning = &plan->warning_details[i];
-
-		if ((warning_is(warning, WARNING_MACHINE_UNREACHABLE) ||
-		     warning_is(warning, WARNING_SLOT_ABANDONED)) &&
-		    streq(warning->what, text))
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], kind) &&
+		    streq(text, plan->warning_details[i].what))
 			return true;
-	}
 	return false;
 }
 
-char **tree_warnings(const struct plan *plan)
+/* Whether the warning only repeats that a machine does not answer. */
+static bool is_about_absence(const struct plan *plan, const char *text)
+{
+	return has_kind(plan, text, WARNING_MACHINE_UNREACHABLE) ||
+	       has_kind(plan, text, WARNING_SLOT_ABANDONED);
+}
+
+char **tree_warnings(const struct plan *plan, bool names_moves)
 {
 	char **warnings = NULL;
 
 	for (char **warning = plan->warnings; warning && *warning; warning++)
-		if (!plan->unreachable || !is_about_absence(plan, *warning))
+		if ((!plan->unreachable || !is_about_absence(plan, *warning)) &&
+		    (names_moves || !has_kind(plan, *warning, WARNING_PORT_MOVES)))
 			strv_push(&warnings, xstrdup(*warning));
 	return warnings;
 }
 
 char **tree_brief(const struct plan *plan)
 {
-	_cleanup_(strv_freep) char **warnings = tree_warnings(plan);
+	_cleanup_(strv_freep) char **warnings = tree_warnings(plan, true);
 	char **lines = NULL;
 
 	if (plan->revision)

@@ -66,7 +66,7 @@ static void show_change(const struct ployzctl *ctl, const struct cert_view *view
 		screen_detail(ctl, stderr, "certificate for %s: machine %s is ordering it",
 			      view->host, view->machine);
 	else if (view->state == CERT_VALID && before)
-		terminal_line(stderr, "certificate for %s: issued by %s, valid until %s",
+		screen_detail(ctl, stderr, "certificate for %s: issued by %s, valid until %s",
 			      view->host, view->certificate.issuer, date);
 }
 

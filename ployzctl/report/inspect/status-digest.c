@@ -84,6 +84,4 @@ void status_print_digest(const struct status *status, const struct problem_list 
 			print_item(status, &advice.items[i], "note: ");
 	if (problems->n_problems)
 		print_running(status, problems);
-	else
-		status_print_problems(status, problems);
 }

@@ -127,6 +127,8 @@ void status_print_doctor(const struct status *status, struct problem_list *probl
 	if (screen_is_brief(status->ctl)) {
 		find_notes(status, &notes);
 		status_print_digest(status, problems, &notes);
+		if (!problems->n_problems)
+			status_print_problems(status, problems);
 		return;
 	}
 	status_print_problems(status, problems);

@@ -145,7 +145,7 @@ at_most machine_rm 20 "$(rows)"
 like "$text" 'loses volumes staging/[^ ]*, staging/[^ ]*, staging/[^ ]* with.*\[y/N\].*machine m3: removed.*--wiped' \
 	'  it names the volumes before the question'
 shown doctor-removed 1 doctor
-at_most doctor_removed 15 "$(rows)"
+like "$text" '^hosts .* resolve to machine m3 .*DNS records' '  the DNS records come first'
 
 # --- the replacement, which makes the store grow
 
