@@ -197,13 +197,14 @@ static enum sync_state reload_failed(struct routed *routed, const char *step, ch
 }
 
 /* HAProxy 2.6 closes the connection at once; 2.7 and later answer when the reload is done, with
- * `Success=0` and the reason if it failed. */
+ * `Success=0` and the reason if it failed. While the master executes itself again, it refuses a
+ * connection or resets it unread, so the request is repeated. */
 static enum sync_state after_reload_request(struct routed *routed)
 {
 	int error = routed->session_error;
 	_cleanup_free_ char *why = NULL;
 
-	if (error && error != -ECONNRESET && boot_now_usec() < routed->master_until) {
+	if (error && boot_now_usec() < routed->master_until) {
 		routed->reloads--;
 		return wait_in(routed, SYNC_BACKOFF, MASTER_POLL_USEC);
 	}

@@ -836,6 +836,11 @@ static const struct {
 	  "claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; wait 20; master 111; "
 	  "head shop 3 h.test/; settle; master 0; wait 100; wait 20; status haproxy",
 	  "{\"answers\":true,\"pid\":3,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":2}" },
+	{ "or drops them, and would lose the next reload",
+	  SHOP_QUIET
+	  "claim shop tcp/5432; head shop 2 h.test/ tcp/5432; settle; wait 20; master 104; "
+	  "head shop 3 h.test/; settle; master 0; wait 100; wait 20; wait 20; status haproxy",
+	  "{\"answers\":true,\"pid\":3,\"version\":\"2.6.12\",\"uptime_s\":0,\"reloads\":2}" },
 	{ "the master of HAProxy 2.6 ends the connection",
 	  SHOP_QUIET "reload waits; master 104; claim shop tcp/5432; head shop 2 h.test/ tcp/5432; "
 		     "settle; log; replace; wait 20; log",
