@@ -18,12 +18,20 @@ char *session_next_step(const char *text)
 	return older_text_units(next_logs(), text);
 }
 
+/* On a terminal, a detail that is too wide gets a line for each clause. */
 static void print_details(char *const *details)
 {
+	const size_t columns = fit_is_screen(stderr) ? fit_columns(stderr) : SIZE_MAX;
+
 	for (; details && *details; details++) {
 		_cleanup_free_ char *detail = session_next_step(*details);
+		_cleanup_free_ char *text = terminal_text(detail);
+		_cleanup_(strv_freep) char **clauses =
+			text_width(text) + 2 > columns ? fit_clauses(text, SIZE_MAX) : NULL;
 
-		terminal_line(stderr, "  %s", detail);
+		terminal_verbatim(stderr, "  %s", clauses ? clauses[0] : text);
+		for (size_t i = 1; clauses && clauses[i]; i++)
+			terminal_verbatim(stderr, "    %s", clauses[i]);
 	}
 }
 

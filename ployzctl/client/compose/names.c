@@ -51,9 +51,6 @@ static void take_hostname(const struct compose_service *s)
 		return;
 	if (!is_routed(s->compose, name))
 		compose_list(s->to, "aliases", node_get(s->to, "hostname"), name);
-	if (compose_at(s->from, "domainname") && hostname_valid(written) &&
-	    !streq(written, s->to->key) && !is_routed(s->compose, written))
-		compose_list(s->to, "aliases", node_get(s->to, "hostname"), written);
 }
 
 void names_finish(struct compose *c)

@@ -15,8 +15,8 @@ static inline bool brief_is_wanted(const struct ployzctl *ctl)
 
 /* Like tree_plan(), with only the changes and the warnings. */
 char **tree_brief(const struct plan *plan);
-/* Returns those warnings, which the caller owns. `names_moves` adds those of published ports. */
-char **tree_warnings(const struct plan *plan, bool names_moves);
+/* Returns those warnings, or the ones that a failover must add. The caller owns the list. */
+char **tree_warnings(const struct plan *plan, bool of_failover);
 
 /* --- moves.c */
 

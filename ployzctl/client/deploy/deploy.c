@@ -7,10 +7,9 @@
 #include "ployzctl/client/deploy/brief.h"
 #include "ployzctl/core/older.h"
 
-/* The question of a failover has already named the ports that move. */
 static void print_warnings(const struct plan *plan)
 {
-	_cleanup_(strv_freep) char **warnings = tree_warnings(plan, false);
+	_cleanup_(strv_freep) char **warnings = tree_warnings(plan, true);
 
 	for (char **warning = warnings; warning && *warning; warning++)
 		terminal_line(stderr, "warning: namespace %s: %s", plan->ns, *warning);

@@ -119,8 +119,9 @@ struct live *live_new(FILE *to, bool animated, bool plan);
 /* Formats a progress event as one line, or returns NULL if the event is not shown. The caller owns
  * the line. */
 char *live_line(const struct progress *progress);
-/* Begins each further line with `label`, which is borrowed. */
-void live_label(struct live *live, const char *label);
+/* Begins each further line with `label`, which is borrowed. With `omits`, everything but notes and
+ * the output of containers goes to the status line. */
+void live_label(struct live *live, const char *label, bool omits);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);

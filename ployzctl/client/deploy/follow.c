@@ -301,7 +301,7 @@ static void on_attached(const struct failure *failure, void *answer, void *userd
 		finish_record(f, record);
 		return;
 	}
-	if (!f->record && f->live)
+	if (!f->record && f->live && !screen_is_step(f->ctl))
 		live_print(f->live, "%s %s of namespace %s: %s", outcome_noun(stderr, record->verb),
 			   f->deploy, record->ns, deploy_phase_names[record->phase]);
 	keep_record(f, record);
@@ -550,7 +550,7 @@ static void open_display(struct follow *f, bool plan)
 	if (brief_is_wanted(f->ctl))
 		live_abridge(f->live, f->absent, screen_is_step(f->ctl));
 	if (f->shared)
-		live_label(f->live, f->ns);
+		live_label(f->live, f->ns, screen_omits(f->ctl));
 	if (animated)
 		timer_arm(f->tick, TICK_USEC);
 }

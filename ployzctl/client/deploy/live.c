@@ -21,7 +21,7 @@ struct live_slot {
 struct live {
 	FILE *to;
 	bool animated;
-	bool brief, is_step;
+	bool brief, is_step, omits;
 	char *const *absent;
 	char **tail;	   /* with `brief`: the last lines of containers' output */
 	bool plan;	   /* print the plan when it arrives */
@@ -45,9 +45,10 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	return live;
 }
 
-void live_label(struct live *live, const char *label)
+void live_label(struct live *live, const char *label, bool omits)
 {
 	live->label = label;
+	live->omits = omits;
 }
 
 void live_abridge(struct live *live, char *const *absent, bool is_step)
@@ -364,6 +365,10 @@ static void show(struct live *live, const struct progress *p)
 		free(steal(live->pull));
 	if (!line || repeats_absence(live, p) || (live->brief && p->kind == PROGRESS_PHASE))
 		return;
+	if (live->omits && p->kind != PROGRESS_NOTE && !is_output(p)) {
+		terminal_status_set("namespace %s: %s", live->label, line);
+		return;
+	}
 	if (live->brief && is_output(p)) {
 		add_to_tail(live, line);
 		return;

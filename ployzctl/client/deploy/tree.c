@@ -334,20 +334,27 @@ static bool is_about_absence(const struct plan *plan, const char *text)
 	       has_kind(plan, text, WARNING_SLOT_ABANDONED);
 }
 
-char **tree_warnings(const struct plan *plan, bool names_moves)
+/* The question of a failover names the ports that move, and its restarts follow by themselves. */
+static bool is_usual_in_failover(const struct plan *plan, const char *text)
+{
+	return has_kind(plan, text, WARNING_PORT_MOVES) ||
+	       has_kind(plan, text, WARNING_FOLLOWER_STALE);
+}
+
+char **tree_warnings(const struct plan *plan, bool of_failover)
 {
 	char **warnings = NULL;
 
 	for (char **warning = plan->warnings; warning && *warning; warning++)
 		if ((!plan->unreachable || !is_about_absence(plan, *warning)) &&
-		    (names_moves || !has_kind(plan, *warning, WARNING_PORT_MOVES)))
+		    !(of_failover && is_usual_in_failover(plan, *warning)))
 			strv_push(&warnings, xstrdup(*warning));
 	return warnings;
 }
 
 char **tree_brief(const struct plan *plan)
 {
-	_cleanup_(strv_freep) char **warnings = tree_warnings(plan, true);
+	_cleanup_(strv_freep) char **warnings = tree_warnings(plan, false);
 	char **lines = NULL;
 
 	if (plan->revision)

@@ -134,7 +134,8 @@ static void advise_lost_branch(const struct concern *s, struct problem_brief *br
 	brief->next = xasprintf("run `ployzctl ns rm %s --volumes`", s->head->ns);
 }
 
-/* Returns the branches with a volume on the machine, or NULL if another namespace uses it too. */
+/* Returns the branches that have services and a volume on the machine, or NULL if another namespace
+ * uses the machine too. */
 static char **only_branches_on(const struct snapshot *snapshot, const char *machine)
 {
 	_cleanup_(strv_freep) char **branches = NULL;
@@ -146,13 +147,13 @@ static char **only_branches_on(const struct snapshot *snapshot, const char *mach
 		volume_loss_add(&loss, head, machine);
 		if (!head->lineage && (loss.volumes || loss.instances))
 			return NULL;
-		if (loss.volumes)
+		if (loss.volumes && head->n_services)
 			strv_push(&branches, xstrdup(head->ns));
 	}
 	return steal(branches);
 }
 
-/* The removal of a machine cannot be undone, and is not needed to give up a branch. */
+/* The removal of a machine cannot be undone, and is not needed to end the problems of a branch. */
 static void advise_machine(const struct concern *s, struct problem_brief *brief)
 {
 	_cleanup_(strv_freep) char **branches =
@@ -163,8 +164,7 @@ static void advise_machine(const struct concern *s, struct problem_brief *brief)
 		return;
 	others = screen_names(branches + 1);
 	brief->next =
-		xasprintf("start the machine, or give up branch %s with `ployzctl ns rm %s "
-			  "--volumes`%s%s",
+		xasprintf("start the machine, or remove branch %s with `ployzctl ns rm %s`%s%s",
 			  branches[0], branches[0], branches[1] ? ", and likewise " : "", others);
 }
 

@@ -109,6 +109,9 @@ static void assign_items(struct digest *digest)
 			source->item = &digest->items[digest->n_items++];
 			*source->item = (struct digest_item){ .harm = HARM_OTHER, .first = source };
 		}
+		if (source->brief->branch &&
+		    harm_of(source->problem) < harm_of(source->item->first->problem))
+			source->item->first = source;
 	}
 	for (struct digest_source *source = digest->sources; source < end; source++)
 		if (!source->item && !source->is_known)
@@ -209,6 +212,8 @@ static void describe_branch(const struct digest *digest, struct digest_item *ite
 
 	if (is_down && problem_kind_of(root->problem) == PROBLEM_MACHINE_UNREACHABLE)
 		reason = xasprintf("machine %s does not answer", root->problem->object);
+	else if (is_down && problem_is_site(root->problem) && strstr(what_of(root), ": "))
+		reason = xstrdup(strstr(what_of(root), ": ") + strlen(": "));
 	else
 		reason = xstrdup(what_of(is_down ? root : first));
 	item->harm = HARM_BRANCH;

@@ -21,6 +21,7 @@ static const struct config_row rows[] = {
 	OPTION_DRY_RUN("show what would be replaced, and change nothing"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
+	OPTION_VERBOSE("print the progress of each deploy"),
 	CONFIG_END,
 };
 const struct verb_options options_heal = { rows, sizeof(struct heal_options), NULL };

@@ -4,6 +4,7 @@
 static const struct config_row rows[] = {
 	OPTION_DRY_RUN("show what would move, and change nothing"),
 	OPTION_WAIT,
+	OPTION_VERBOSE("print the progress of each deploy"),
 	CONFIG_END,
 };
 const struct verb_options options_rebalance = { rows, 0, NULL };

@@ -10,6 +10,7 @@ struct result {
 	char **down;	      /* the namespaces that have a line in `missing` */
 	char **down_branches; /* the same for branches */
 	char **faults;	      /* the lines of `down` */
+	char **serving;	      /* the other members */
 	char **misdirected;   /* the results of hosts_of_machine() */
 };
 
@@ -18,6 +19,7 @@ static void result_clear(struct result *result)
 	strv_free(result->down);
 	strv_free(result->down_branches);
 	strv_free(result->faults);
+	strv_free(result->serving);
 	strv_free(result->misdirected);
 }
 
@@ -43,6 +45,11 @@ static void look_up_hosts(struct result *result)
 
 	if (!snapshot)
 		return;
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (member_takes_part(snapshot->members[i]) &&
+		    !strv_contains(result->agreed->machines, snapshot->members[i]->id) &&
+		    !strv_contains(result->failover->agreed->silent, snapshot->members[i]->id))
+			strv_push(&result->serving, xstrdup(snapshot->members[i]->id));
 	hosts_look_up(snapshot, &addresses);
 	hosts_warn_of_unanswered(&addresses);
 	for (char **machine = result->agreed->machines; *machine; machine++) {
@@ -65,6 +72,7 @@ static void print_back(const struct result *result, bool is_complete)
 	const struct risk_loss *agreed = result->agreed;
 	_cleanup_(strv_freep) char **names = NULL, **sites = NULL;
 	_cleanup_free_ char *machines = machines_phrase(agreed->machines);
+	_cleanup_free_ char *serving = screen_phrase("machine", "machines", result->serving);
 	_cleanup_free_ char *phrase = NULL, *list = NULL;
 
 	for (size_t i = 0; i < agreed->n_deploys; i++)
@@ -82,7 +90,8 @@ static void print_back(const struct result *result, bool is_complete)
 	else if (names)
 		terminal_line(stdout, "%s %s back", phrase, names[1] ? "are" : "is");
 	if (sites)
-		terminal_line(stdout, "  the other machines serve %s", list);
+		terminal_line(stdout, "  %s: served by %s", list,
+			      result->serving ? serving : "the other machines");
 	if (sites && result->misdirected)
 		terminal_line(stdout,
 			      "  visitors reach them only after you change the DNS records");
@@ -155,7 +164,8 @@ static void print_down(const struct result *result, const char *hint)
 		screen_next(ctl, stderr, "%s", hint);
 	}
 	if (branches)
-		terminal_line(stdout, "%s %s not back", phrase, branches[1] ? "are" : "is");
+		terminal_line(stdout, "%s %s down with %s", phrase, branches[1] ? "stay" : "stays",
+			      machines);
 }
 
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
@@ -170,7 +180,7 @@ void result_print(const struct failover_task *failover, const struct risk_loss *
 	if (result.agreed->n_deploys)
 		look_up_hosts(&result);
 	for (char **hosts = result.misdirected; hosts && *hosts; hosts++)
-		screen_next(ctl, stderr, "change the DNS records: %s", *hosts);
+		screen_next(ctl, stderr, "change the DNS records, because %s", *hosts);
 	print_back(&result, !missing && !failover->doubts.count);
 	print_lost(&result);
 	print_down(&result, hint);

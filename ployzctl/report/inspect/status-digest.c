@@ -51,22 +51,40 @@ static bool has_site_problem(const struct problem_list *problems, const char *ns
 	return false;
 }
 
-static void print_running(const struct status *status, const struct problem_list *problems)
+static void add_down(const struct status *status, const struct head *head, char ***services)
 {
-	_cleanup_(strv_freep) char **names = NULL;
-	_cleanup_free_ char *phrase = NULL;
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct tally tally =
+			readiness_service(&status->workload, head, &head->services[i], NULL);
+
+		if (tally.wanted && !tally.ready)
+			strv_push(services, xasprintf("%s/%s", head->ns, head->services[i].name));
+	}
+}
+
+/* Leaves out the branches, and everything while the store does not answer. */
+static void print_result(const struct status *status, const struct problem_list *problems)
+{
+	_cleanup_(strv_freep) char **ready = NULL, **down = NULL;
+	_cleanup_free_ char *namespaces = NULL, *services = NULL;
 
 	for (size_t i = 0; !status->snapshot->mirror && i < status->snapshot->n_heads; i++) {
 		const struct head *head = status->snapshot->heads[i].head;
 		const struct tally tally = readiness_namespace(&status->workload, head, NULL);
 
-		if (!head->lineage && tally.wanted && tally.ready >= tally.wanted &&
+		if (head->lineage)
+			continue;
+		if (tally.wanted && tally.ready >= tally.wanted &&
 		    !has_site_problem(problems, head->ns))
-			strv_push(&names, xstrdup(head->ns));
+			strv_push(&ready, xstrdup(head->ns));
+		add_down(status, head, &down);
 	}
-	phrase = screen_phrase("namespace", "namespaces", names);
-	if (names)
-		terminal_line(stdout, "all replicas of %s are ready", phrase);
+	namespaces = screen_phrase("namespace", "namespaces", ready);
+	services = screen_phrase("service", "services", down);
+	if (ready)
+		terminal_line(stdout, "ready: all replicas of %s", namespaces);
+	if (down)
+		terminal_line(stdout, "without a ready replica: %s", services);
 }
 
 /* The item of a branch stands for its notes too. */
@@ -83,5 +101,5 @@ void status_print_digest(const struct status *status, const struct problem_list 
 		if (!has_branch(&digest, advice.items[i].first->brief->branch))
 			print_item(status, &advice.items[i], "note: ");
 	if (problems->n_problems)
-		print_running(status, problems);
+		print_result(status, problems);
 }

@@ -55,13 +55,21 @@ void status_list_problems(const struct problem_list *problems, bool all)
 		list_group(&group, all);
 }
 
+static void print_next(const char *next)
+{
+	if (fit_is_screen(stdout))
+		screen_print_steps(stdout, "  next   ", next);
+	else
+		terminal_line(stdout, "  next   %s", next);
+}
+
 size_t status_list_notes(const struct problem_list *notes, bool all)
 {
 	const size_t count = notes->n_problems, shown = all ? count : MIN2(count, 1);
 
 	for (size_t i = 0; i < shown; i++) {
 		terminal_line(stdout, "note: %s", notes->problems[i].what);
-		terminal_line(stdout, "  next   %s", notes->problems[i].next);
+		print_next(notes->problems[i].next);
 	}
 	if (shown < count)
 		terminal_line(stdout, "  also   %zu more, which `ployzctl status -v` lists",
@@ -81,7 +89,7 @@ static void print_group(const struct status *status, const struct problem_group 
 	if (age)
 		terminal_line(stdout, "  since  %s (%s)", cause->since, age);
 	if (cause->next)
-		terminal_line(stdout, "  next   %s", cause->next);
+		print_next(cause->next);
 	print_folded(group, "  also   ", status->ctl->options.verbose ? SIZE_MAX : DOCTOR_FOLDED);
 }
 

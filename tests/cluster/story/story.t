@@ -118,10 +118,11 @@ within 60 is_healthy || bail "the cluster has problems: $(cat "$work/out")"
 # --- the loss
 
 start "$work/visitors.log" visit
+: >"$work/chat"
 turn_off m3
 ok 'the chat gets the loss' within 120 chat_has 'problem: sites .*board.example.* are down.*cause: machine m3 does not answer'
 shown doctor-lost 1 doctor
-like "$text" '^sites [^ ]*example.* are down.*failover m3.*branch staging is down' '  the sites come first, and the branch last'
+like "$text" '^sites [^ ]*example.* are down.*failover m3.*branch staging is down.*without a ready replica: services board/web' '  the sites come first, then the branch, and the services that are down'
 PATH=$BUILD/node/bin:$PATH HOME=$work PLOYZ_DIR=$lab/m1 NODE_PATH=$BUILD/browser/node_modules \
 	node tests/cluster/story/pictures.mjs "$kept" >"$work/page" 2>&1
 like "$(cat "$work/page")" '^harms harm-site.* harm-branch$' 'the page has the same order'
@@ -131,11 +132,11 @@ like "$(cat "$work/page")" '^badge site fails' '  and says that a site fails'
 shown failover 6 failover m3
 at_most failover 25 "$(rows)"
 like "$text" 'lose all writes.*\[y/N\]' '  it asks for the writes'
-like "$text" 'namespaces (board, team|team, board) are back.*5 volumes have lost.*branch staging is not back.*next 1\. change the DNS' \
+like "$text" 'namespaces (board, team|team, board) are back.*5 volumes have lost.*branch staging stays down.*next 1\. change the DNS' \
 	'  it ends with what works, what is lost, what is down, and the steps'
 ok '  which is true' get board.example /
 shown doctor-branch 1 doctor
-like "$text" 'start the machine, or give up branch staging with `ployzctl ns rm staging --volumes`' '  it advises ns rm'
+like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging`' '  it advises ns rm'
 unlike "$text" 'machine rm --force' '  and not the removal of the machine'
 ok 'the chat gets the return' within 120 chat_has 'ended: sites .*board.example'
 
@@ -165,7 +166,7 @@ unlike "$(cat "$work/checks" "$screen")" 'view-stale|view of the store|store-unr
 	'the change of the store is no problem'
 like "$text" 'volumes .* lack a standby.* wait .* for schedule protect-standby, or run `ployzctl volume standby --all`' \
 	'  five volumes share one line, with the time of their repair'
-like "$text" 'branch staging is down.*ns rm staging --volumes.*all replicas of namespaces board, team are ready' \
+like "$text" 'branch staging is down.*ns rm staging --volumes.*ready: all replicas of namespaces board, team' \
 	'  it ends with the branch, and with what works'
 must ctl machine rm "$old" --dismiss
 like "$(ctl doctor)" 'cert rotate' 'the keys are a problem after --dismiss'
@@ -179,20 +180,19 @@ ok 'the chat gets the end' within 400 chat_is_complete
 screen=$kept/chat.txt
 cut -d ' ' -f 4- "$work/chat" | jq -r .text >"$screen"
 at_most chat 4 "$(wc -l <"$work/chat")"
-unlike "$(cat "$screen")" 'standby' '  and nothing that a schedule would have repaired'
+unlike "$(cat "$screen")" 'lack a standby|no longer has a standby' '  and nothing that a schedule would have repaired'
 
 # --- the step for a machine that has only a branch
 
-journal_on tiny m1
-succeeds branch tiny trial --host tiny.test=trial.test --yes
 must ctl image push "$image" --to m3
-succeeds migrate trial/db --to m3 --yes
+must ctl branch board trial --host board.example=trial.example --host www.board.example=www.trial.example --to m3 --yes
 turn_off m3
 within 60 is_missed || bail 'm3 is not missed'
 shown doctor-trial 1 doctor
-like "$text" '`ployzctl ns rm trial --volumes`' 'the step for another branch'
-shown ns-rm-trial 0 ns rm trial --volumes
-unlike "$(ctl doctor)" 'site trial' '  ends its problem'
+like "$text" '`ployzctl ns rm trial`' 'the step for another branch'
+shown ns-rm-trial 7 ns rm trial
+shown doctor-trial-removed 1 doctor
+unlike "$text" 'branch trial is down|ns rm trial`' '  ends its problem'
 case_result 'every other command succeeds'
 echo "story:$figures"
 done_testing

@@ -29,6 +29,7 @@ static const struct sample {
 	{ 'S', PROBLEM_SITE_DOWN, "pr/s.test/", "site s.test is down: x", "start", "pr", 'm' },
 	{ 'T', PROBLEM_SITE_DOWN, "pr/t.test/", "site t.test is down: x", "rm", "pr", 'V' },
 	{ 'I', PROBLEM_INSTANCE_NOT_READY, "pr.web.0.d", "its instance", "logs", "pr", 'm' },
+	{ 'C', PROBLEM_REPLICAS_CROWDED, "pr/web", "crowded", "spread", "pr", 0 },
 	{ 'V', PROBLEM_VOLUME_LOST, "pr/v", "v is lost", "rm", "pr", 0 },
 	{ 'W', PROBLEM_VOLUME_LOST, "pr/w", "w is lost", "rm", "pr", 0 },
 };
@@ -110,6 +111,9 @@ static void test_items(void)
 		{ "a branch without a site is counted under the cause", "mI",
 		  "machine +1 >start|" },
 		{ "a branch with its own cause", "TVW", "branch pr is down: v is lost +1 >rm|" },
+		{ "and one without a cause", "S", "branch pr is down: x >start|" },
+		{ "the line of a branch has its worst problem", "CV",
+		  "branch pr: v is lost +1 >rm|" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -19,7 +19,7 @@ ok 'the database gets a standby' on "$observer" volume standby desk/db
 ok "$dead is switched off" fault kill "$dead"
 on_screen 'the failover of the machine' 0 failover "$dead" --yes
 is "$(grep 'cannot \|^ployzctl:' "$work/screen" | grep -v 'cannot look up')" '' 'it prints no error'
-like "$(tail -n 1 "$work/screen")" "^all services are back from machine $dead" 'it says that everything is back'
+like "$(tail -n 8 "$work/screen")" "^all services are back from machine $dead" 'it says that everything is back'
 ok 'the other gateways serve at once' serves
 clients_start
 requests_check 'after the failover'
