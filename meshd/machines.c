@@ -176,7 +176,7 @@ static struct member short_removal(const struct member *member)
 		.public_key = member->public_key,
 		.life_cycle = MACHINE_REMOVED,
 		.wiped = member->wiped,
-		.dismissed = member->dismissed,
+		.erased = member->erased,
 		.operator_ = member->operator_,
 		.why = member->why,
 	};

@@ -197,7 +197,7 @@ struct tracker {
 	uint64_t restarted;  /* when a restart of the server was last requested (boot-time clock) */
 	char *rules;	     /* the rules last applied to the packet filter; NULL: none */
 	uint64_t adopted;    /* when the current quorum was adopted (boot-time clock) */
-	uint64_t changed;    /* the same, but 0 for the quorum with which meshd has started */
+	uint64_t changed;    /* the same, or when a migration was announced; 0 at the start */
 	bool reattached;     /* a poll has reached the store since the current quorum was adopted */
 	uint64_t announced;  /* when the coordinator last confirmed `next` (boot-time clock) */
 	uint64_t synced;     /* when notes were last exchanged (boot-time clock) */

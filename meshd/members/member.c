@@ -562,8 +562,7 @@ int member_state(const struct membership *membership, const struct machine_state
 	wanted->life_cycle = to;
 	wanted->wiped =
 		to == MACHINE_REMOVED && (request->wiped || (is_removed(row) && wanted->wiped));
-	if (request->wiped && (!row->member->wiped || row->member->dismissed))
-		wanted->dismissed = wanted->wiped && request->dismissed;
+	wanted->erased = wanted->wiped && (request->erased || wanted->erased);
 	*ret = next_record(row->member, wanted, request->operator_, request->why);
 	return 0;
 }

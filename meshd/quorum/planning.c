@@ -6,8 +6,9 @@
 
 #include "lib/model/recovery/offsite.h"
 
-#define SETTLING_USEC (15 * 1000000ull) /* in which the daemons load a changed store */
-#define MEMBERS_USEC 10000000ull	/* time limit for reading current member records */
+#define CHANGING_USEC (120 * 1000000ull) /* a longer change does not run normally */
+#define SETTLING_USEC (15 * 1000000ull)	 /* in which the daemons load a changed store */
+#define MEMBERS_USEC 10000000ull	 /* time limit for reading current member records */
 #define MEMBERS_POLL_USEC 50000ull
 /* After a join, planning is retried for STEP_DEADLINE_USEC while a candidate is not ready. */
 #define GROWTH_POLL_USEC 1000000ull
@@ -389,8 +390,11 @@ static bool is_growing(const struct tracker *tracker)
 
 static bool is_changing(const struct tracker *tracker)
 {
-	return tracker->note->next || (tracker->change && !tracker->change->record->ended) ||
-	       (tracker->changed && boot_now_usec() - tracker->changed < SETTLING_USEC);
+	const bool runs =
+		tracker->note->next || (tracker->change && !tracker->change->record->ended);
+
+	return tracker->changed &&
+	       boot_now_usec() - tracker->changed < (runs ? CHANGING_USEC : SETTLING_USEC);
 }
 
 void planning_status(const struct tracker *tracker, json_t *status)

@@ -189,6 +189,7 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 	struct meshd *meshd = tracker->meshd;
 	bool adopted = quorum_compare(note->current, tracker->note->current) != 0;
 	bool restart = adopted && note_needs_restart(tracker->note->current, note->current);
+	const bool announced = note->next && !tracker->note->next;
 	_cleanup_free_ char *machines = quorum_machines(note->current);
 	const bool reranked = is_near_outdated(tracker);
 	int r = 0;
@@ -202,7 +203,7 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 				   "cannot write %s/quorum.json: %s", meshd->config->daemon.state,
 				   strerror(-r));
 	}
-	if (note->next && !tracker->note->next)
+	if (announced)
 		log_notice("machine %s is migrating the store to generation %lld",
 			   note->coordinator, (long long)note->next->generation);
 	quorum_note_free(tracker->note);
@@ -213,11 +214,13 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 	if (adopted || reranked)
 		uplink_noted(tracker->uplink);
 	tracker_apply(tracker);
+	if (adopted || announced)
+		tracker->changed = boot_now_usec();
 	if (adopted) {
 		log_notice("the store %s %s",
 			   note->current->unfinished ? "is moving to" : "runs on", machines);
 		tracker->reattached = false;
-		tracker->adopted = tracker->changed = boot_now_usec();
+		tracker->adopted = boot_now_usec();
 		poll_within(meshd, 0);
 	}
 	if (restart)

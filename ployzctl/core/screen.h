@@ -6,9 +6,9 @@
 
 /* Whether the output is the short form: both streams are a terminal, and there is no -v. */
 bool screen_is_brief(const struct ployzctl *ctl);
-/* Whether it is, and the verb has -v to show what it omits. */
+/* Whether the output is the short form, and the verb has the option -v, which shows all lines. */
 bool screen_omits(const struct ployzctl *ctl);
-/* Whether also the verb has set ctl->in_steps to run other commands as its steps. */
+/* Whether lines are omitted, and the verb runs other commands as its steps (ctl->in_steps). */
 bool screen_is_step(const struct ployzctl *ctl);
 
 /* Each of these three prints a line. In the short form, a detail only replaces the text of the

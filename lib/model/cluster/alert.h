@@ -62,7 +62,7 @@ struct alert_problem {
 	bool open;		     /* it was announced, and its end was not */
 	bool repeated;		     /* the last announcement was a reminder */
 	bool cause_ended;  /* the open problem keeps its former cause until `wait_ms` is over */
-	bool redundant;	   /* errors of a site whose outage is or was just announced */
+	bool redundant;	   /* see alert_repeats_outage(); a chat does not get it */
 	bool unshared;	   /* `open` or `owed` has changed since the store was written */
 	char **owed;	   /* the alerts that have not received the value of `open` */
 	char **unaware;	   /* the alerts that have not received the problem's beginning */

@@ -43,8 +43,8 @@ static const struct codec_field member_fields[] = {
 	FIELD(struct member, wiped, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it is removed, and an operator has stated that its disk was wiped, or has "
 		      "dismissed the note about its secrets"),
-	FIELD(struct member, dismissed, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "with wiped: the note was only dismissed, so the disk may still exist"),
+	FIELD(struct member, erased, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "with wiped: the disk was wiped, and the note not just dismissed"),
 	FIELD(struct member, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };
@@ -144,8 +144,8 @@ static const struct codec_field machine_state_fields[] = {
 	      .names = life_cycle_names),
 	FIELD(struct machine_state, wiped, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "for a removal, also a repeated one: its disk was wiped"),
-	FIELD(struct machine_state, dismissed, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "with wiped: only the note about its secrets is dismissed"),
+	FIELD(struct machine_state, erased, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "with wiped: the disk was wiped, and the note is not just dismissed"),
 	FIELD(struct machine_state, force, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "remove the machine even if it has instances or volumes"),
 	FIELD(struct machine_state, asked, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -32,7 +32,7 @@ struct member {
 	int life_cycle;
 	bool seat;	 /* the machine has a seat in the quorum */
 	bool wiped;	 /* it is removed, and an operator has stated that its disk was wiped */
-	bool dismissed;	 /* with `wiped`: the operator has only dismissed the note about it */
+	bool erased;	 /* with `wiped`: it was stated with --wiped, and not with --dismiss */
 	char *since;	 /* RFC 3339 */
 	char *nonce;	 /* identifies this write */
 	char *operator_; /* operator who wrote this entry; NULL: the machine itself */
@@ -96,8 +96,8 @@ struct machine_set { /* meshd.machine.set: NULL fields are left unchanged */
 struct machine_state { /* meshd.machine.state */
 	char *machine;
 	int life_cycle;
-	bool force;	       /* remove the machine even if it has instances or volumes */
-	bool wiped, dismissed; /* for a removal, also a repeated one: as in struct member */
+	bool force;	    /* remove the machine even if it has instances or volumes */
+	bool wiped, erased; /* for a removal, also a repeated one: as in struct member */
 	/* With `asked`, a removal is refused unless the machine has only the volumes in `shown`,
 	 * each as from volume_record_key(). */
 	bool asked;

@@ -50,11 +50,12 @@ static const struct codec_field problem_fields[] = {
 const struct codec_schema problem_schema = SCHEMA(problem);
 
 static const struct codec_field problem_brief_fields[] = {
-	FIELD(struct problem_brief, branch, CODEC_STRING, .note = "that alone is affected"),
+	FIELD(struct problem_brief, branch, CODEC_STRING,
+	      .note = "the namespace of the problem, if that is a branch"),
 	FIELD(struct problem_brief, what, CODEC_STRING, .note = "replaces that of the problem"),
 	FIELD(struct problem_brief, next, CODEC_STRING, .note = "replaces that of the problem"),
 	FIELD(struct problem_brief, scheduled, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "a schedule will repair it, and has not tried yet"),
+	      .note = "a schedule will repair it soon, and has not tried yet"),
 	FIELD_END,
 };
 const struct codec_schema problem_brief_schema = SCHEMA(problem_brief);

@@ -80,9 +80,9 @@ struct problem_list {
 
 /* What a terminal, the page and a chat show differently from the problem's own texts. */
 struct problem_brief {
-	char *branch;	   /* the branch that alone is affected, or NULL */
+	char *branch;	   /* the problem's namespace if that is a branch, or NULL */
 	char *what, *next; /* NULL: that of the problem */
-	bool scheduled;	   /* a schedule will repair it, and has not tried yet */
+	bool scheduled;	   /* a schedule will repair it soon, and has not tried yet */
 };
 DEFINE_MODEL(problem_brief);
 DEFINE_MODEL(problem);

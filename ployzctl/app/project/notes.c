@@ -11,35 +11,48 @@
 
 #define HASH_DIGITS 6
 #define ROWS_MAX 7 /* for the remarks; only warnings may exceed it */
+#define PLACES_MAX ((size_t)20)
 #define SOURCE_MAX ((size_t)1 << 20)
 
-/* Returns the line of the Compose file, or NULL. Any other file may have secret values, which a
- * hash must not give away. */
-static char *source_line(const struct compose *c, const struct remark *remark)
+/* Adds the place's line, and the less indented ones above it, which name its service. Any file but
+ * a Compose file may have secret values, which a hash must not give away. */
+static void add_source(const struct compose *c, const struct remark_place *at, struct strbuf *out)
 {
-	const char *suffix = remark->file ? strrchr(remark->file, '.') : NULL, *at = NULL;
+	const char *suffix = strrchr(at->file, '.');
 	_cleanup_free_ char *text = NULL;
+	_cleanup_(strv_freep) char **lines = NULL;
+	size_t count = 0, indent = SIZE_MAX;
 	struct stat st;
 
 	if (c->options->confine || !(streq(suffix, ".yaml") || streq(suffix, ".yml")) ||
-	    stat(remark->file, &st) < 0 || !S_ISREG(st.st_mode) ||
-	    file_read(remark->file, SOURCE_MAX, &text, NULL) < 0)
-		return NULL;
-	at = text;
-	for (int line = 1; line < remark->line && strchr(at, '\n'); line++)
-		at = strchr(at, '\n') + 1;
-	at += strspn(at, " \t");
-	return xstrndup(at, strcspn(at, "\r\n"));
+	    stat(at->file, &st) < 0 || !S_ISREG(st.st_mode) ||
+	    file_read(at->file, SOURCE_MAX, &text, NULL) < 0)
+		return;
+	for (char *rest = text; rest && count < (size_t)at->line;)
+		strv_add(&lines, &count, xstrdup(strsep(&rest, "\n")));
+	while (count-- > 0) {
+		const size_t blanks = strspn(lines[count], " ");
+		const char *line = lines[count] + blanks;
+
+		if (blanks < indent && !strchr("#\r", *line)) {
+			indent = blanks;
+			strbuf_add(out, line, strcspn(line, "\r"));
+		}
+	}
 }
 
-/* A remark stays the same when its position changes. A warning is new when its line changes. */
+/* A remark stays the same when its position changes. A warning is new when one of its lines does.
+ */
 static char *hash_of(const struct compose *c, const struct remark *remark)
 {
-	_cleanup_free_ char *source = remark_warns(remark->level) ? source_line(c, remark) : NULL;
-	_cleanup_free_ char *text =
-		xasprintf("%s%s", remark->key + remark->position_bytes, source ?: "");
-	_cleanup_free_ char *hash = hash_hex(text, strlen(text));
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ char *hash = NULL;
 
+	strbuf_puts(&text, remark->key + remark->position_bytes);
+	for (size_t i = 0; remark_warns(remark->level) && i < MIN2(remark->n_places, PLACES_MAX);
+	     i++)
+		add_source(c, &remark->places[i], &text);
+	hash = hash_hex(text.text, text.size);
 	return xstrndup(hash, HASH_DIGITS);
 }
 
@@ -94,15 +107,26 @@ static size_t rows_of(const struct selection *selection)
 	return rows;
 }
 
-/* Leaves out first the advice after a semicolon, and then the notes, each from the last one on. */
+/* Returns the last clause if it quotes something to write or run, or else NULL. */
+static char *advice_of(char *text)
+{
+	char *last = NULL;
+
+	for (char *at = text; (at = strstr(at, "; ")); at++)
+		last = at;
+	return last && strpbrk(last, "`\"") && !strstr(last, " (and in ") ? last : NULL;
+}
+
+/* Leaves out first the advice, and then the notes, each from the last one on. */
 static void shorten(struct selection *selection)
 {
 	for (size_t i = selection->count; i-- > 0 && rows_of(selection) > ROWS_MAX;) {
-		char *advice = strstr(selection->items[i].text, "; ");
+		char *advice = advice_of(selection->items[i].text);
 
-		if (advice && !strstr(advice, " (and in "))
+		if (advice) {
 			*advice = '\0';
-		selection->lacks_advice |= advice && !*advice;
+			selection->lacks_advice = true;
+		}
 	}
 	for (size_t i = selection->count; i-- > 0 && rows_of(selection) > ROWS_MAX;)
 		if (!selection->items[i].warns) {

@@ -106,14 +106,22 @@ static void keep_names(char ***names, char *const *list, const char *but)
 
 /* --- messages */
 
+/* A failing site, a lost machine, and damage to any data but a branch's. */
 static bool is_urgent(const struct alert_problem *entry)
 {
-	const enum problem_kind kind = problem_kind_of(&entry->problem);
+	static const enum problem_kind kinds[] = {
+		PROBLEM_MACHINE_UNREACHABLE, PROBLEM_MACHINE_ISOLATED,	 PROBLEM_STORE_NO_QUORUM,
+		PROBLEM_STORE_DAMAGED,	     PROBLEM_STORE_EMPTIED,	 PROBLEM_CHANGES_LOST,
+		PROBLEM_SECRET_LOST,	     PROBLEM_VOLUME_LOST,	 PROBLEM_VOLUME_BEHIND,
+		PROBLEM_VOLUME_REWOUND,	     PROBLEM_VOLUME_TWO_WRITERS, PROBLEM_ORIGINAL_RUNS,
+	};
 
-	if (entry->redundant)
-		return false;
-	return problem_is_site(&entry->problem) || kind == PROBLEM_MACHINE_UNREACHABLE ||
-	       kind == PROBLEM_MACHINE_ISOLATED || kind == PROBLEM_STORE_NO_QUORUM;
+	if (problem_is_site(&entry->problem))
+		return !entry->redundant;
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		if (kinds[i] == problem_kind_of(&entry->problem))
+			return !entry->brief || !entry->brief->branch;
+	return false;
 }
 
 /* A chat gets no problem that a schedule will repair, and no end of one that it has never got. */
@@ -132,7 +140,7 @@ bool alert_is_owed(const struct alert_problem *entry, const struct alert *alert)
 	       !is_left_out(entry, alert);
 }
 
-/* The end of an outage is urgent once no site is left, apart from those of branches. */
+/* The return of sites is sent at once when no other site fails, apart from those of branches. */
 bool alert_is_postponed(const struct alert_memory *memory, const struct alert *alert)
 {
 	const struct alert_delivery *delivery = alert_memory_delivery(memory, alert);
@@ -344,7 +352,7 @@ static bool is_worse(const struct alert_problem *entry)
 
 static void announce(struct alert_problem *entry, bool open, char *const *alerts)
 {
-	/* An alert that still lacks the previous end takes the problem for open. */
+	/* An alert that has not got the previous end still knows the problem as open. */
 	for (char *const *name = alerts; open && !entry->open && name && *name; name++)
 		if (!strv_contains(entry->owed, *name))
 			strv_push_unique(&entry->unaware, xstrdup(*name));

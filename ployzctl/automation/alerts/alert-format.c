@@ -92,15 +92,30 @@ static void news_clear(struct news *news)
 	digest_clear(&news->ended);
 }
 
-/* The other problems of the memory are only shown as causes. */
+static bool has_open_problem(const struct alert_memory *memory, const char *branch)
+{
+	for (size_t i = 0; branch && i < memory->n_problems; i++)
+		if (memory->problems[i].open && memory->problems[i].brief &&
+		    streq(memory->problems[i].brief->branch, branch))
+			return true;
+	return false;
+}
+
+/* The other problems of the memory are only shown as causes. An end stands for a whole branch only
+ * if that has no other problem. */
 static void digest_owed(const struct alert_memory *memory, const struct alert *alert, bool open,
 			struct digest *ret)
 {
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		const struct alert_problem *entry = &memory->problems[i];
+		struct problem_brief *brief =
+			entry->brief ? codec_copy(&problem_brief_schema, entry->brief) : NULL;
 
-		digest_add(ret, &entry->problem,
-			   entry->brief ? codec_copy(&problem_brief_schema, entry->brief) : NULL,
+		if (brief && !open && has_open_problem(memory, brief->branch)) {
+			free(steal(brief->branch));
+			free(steal(brief->what));
+		}
+		digest_add(ret, &entry->problem, brief,
 			   entry->open != open || !alert_is_owed(entry, alert));
 	}
 	digest_finish(ret);

@@ -32,6 +32,14 @@ void compose_init(struct compose *c, const struct compose_options *options)
 		c->cwd = c->directory = compose_path(c, c->cwd, options->confine);
 }
 
+static void remark_free(void *value)
+{
+	struct remark *remark = value;
+
+	free(remark->places);
+	free(remark);
+}
+
 void compose_clear(struct compose *c)
 {
 	for (size_t i = 0; i < c->n_secrets; i++)
@@ -47,7 +55,7 @@ void compose_clear(struct compose *c)
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
 	map_clear(&c->places, NULL);
-	map_clear(&c->firsts, free);
+	map_clear(&c->firsts, remark_free);
 	map_clear(&c->sources, NULL);
 	map_clear(&c->confidential, NULL);
 	document_free(c->document);
@@ -88,18 +96,17 @@ static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at,
 		return;
 	if (remark) {
 		map_remove(&c->remarks, remark->key);
-		remark->others++;
 		remark->key = compose_print(c, "%s (and in %zu other place%s)", remark->first,
-					    remark->others, remark->others == 1 ? "" : "s");
+					    remark->n_places, remark->n_places == 1 ? "" : "s");
 	} else {
 		remark = xmalloc(sizeof(*remark));
 		*remark = (struct remark){ .level = level,
-					   .file = at->file,
-					   .line = at->line,
 					   .position_bytes = strlen(line) - strlen(text) };
 		remark->key = remark->first = document_keep(c->document, steal(line));
 		map_put(&c->firsts, text, remark);
 	}
+	*array_add(remark->places, remark->n_places) =
+		(struct remark_place){ compose_print(c, "%s", at->file ?: ""), at->line };
 	map_put(&c->remarks, remark->key, remark);
 }
 

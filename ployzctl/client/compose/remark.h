@@ -4,8 +4,8 @@
 
 #include "ployzctl/client/compose/compose.h"
 
-/* A terminal only counts the minor ones. compose_note() and compose_warn() have the first and the
- * last level. */
+/* A terminal only counts the minor ones. compose_note() adds a minor note, and compose_warn() a
+ * warning. */
 enum remark_level {
 	REMARK_MINOR_NOTE,    /* it explains the translation, or applies to most projects */
 	REMARK_MINOR_WARNING, /* the difference cannot affect this project */
@@ -16,12 +16,14 @@ enum remark_level {
 /* A value of the map `remarks`. Its strings belong to the document. */
 struct remark {
 	enum remark_level level;
-	const char *file; /* of its first place, or NULL */
-	int line;
-	size_t position_bytes; /* the length of that place in the two texts */
-	const char *first;     /* the text for one place */
-	const char *key;       /* the same with the number of the others */
-	size_t others;
+	struct remark_place {
+		const char *file; /* empty if it has none */
+		int line;
+	} *places;
+	size_t n_places;
+	const char *first;     /* `FILE:LINE:COLUMN: TEXT` for the first place */
+	const char *key;       /* the same with the number of the other places */
+	size_t position_bytes; /* the length of `FILE:LINE:COLUMN: ` */
 };
 
 static inline bool remark_warns(enum remark_level level)

@@ -15,7 +15,8 @@ static inline bool brief_is_wanted(const struct ployzctl *ctl)
 
 /* Like tree_plan(), with only the changes and the warnings. */
 char **tree_brief(const struct plan *plan);
-/* Returns those warnings, or the ones that a failover must add. The caller owns the list. */
+/* Returns the warnings of the short form; for a failover, only those that its question lacks. The
+ * caller owns the list. */
 char **tree_warnings(const struct plan *plan, bool of_failover);
 
 /* --- moves.c */
@@ -57,7 +58,7 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
  * whether a failover has brought the site back, and the URLs. */
 void ending_print(const struct deploy_task *task, const struct deploy *record, char *const *absent);
 /* Waits some seconds for the namespace of a committed failover. Returns the reasons why it may
- * still be down, which the caller owns. Those of a step leave out the DNS records. */
+ * still be down, which the caller owns. With task->is_step, the DNS records are not checked. */
 char **ending_await_recovery(const struct deploy_task *task);
 
 #endif

@@ -5,6 +5,7 @@
 #include "ployzctl/client/workload/coverage.h"
 #include "ployzctl/core/screen.h"
 
+#define SOON_S 3600 /* a chat gets a problem whose repair is due later */
 #define STANDBY_ALL "ployzctl volume standby --all"
 
 struct concern {
@@ -57,11 +58,11 @@ static void leave_to(const struct concern *s, const struct timetable_row *row, c
 	const int64_t left_s = due_s - (int64_t)(s->status->now_usec / 1000000);
 	_cleanup_free_ char *left = NULL;
 
-	brief->scheduled = due_s != TIMES_NEVER && left_s >= 0 && !has_tried(s, row);
-	if (!brief->scheduled) {
+	if (due_s == TIMES_NEVER || left_s < 0 || has_tried(s, row)) {
 		brief->next = xasprintf("run `%s`", command);
 		return;
 	}
+	brief->scheduled = left_s <= SOON_S;
 	left = duration_human((uint64_t)left_s * 1000000);
 	brief->next = xasprintf("wait %s for schedule %s, or run `%s`", left, row->name, command);
 }

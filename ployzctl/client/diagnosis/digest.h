@@ -23,7 +23,7 @@ struct digest_item {
 	const char *cause; /* NULL: `what` is the cause, or includes it */
 	const char *next;  /* may be NULL */
 	char **also;	   /* the texts of equal problems that `what` does not include */
-	char **folded;	   /* those of further ones, which a terminal and a chat only count */
+	char **folded;	   /* the texts of its other problems; a terminal and a chat count them */
 };
 
 struct digest {

@@ -15,6 +15,22 @@ void risk_add_sites(const struct risk_service *service, char ***sites)
 	}
 }
 
+static void print_ports(FILE *to, const struct risk_service *service)
+{
+	for (size_t i = 0; i < service->n_ports; i++) {
+		const struct published_port *port = &service->ports[i];
+		_cleanup_free_ char *old = machines_phrase(port->from ?: port->machines);
+		_cleanup_free_ char *new = machines_phrase(port->to);
+
+		if (port->to)
+			terminal_line(to, LINE "port %s moves from %s to %s", "", port->label, old,
+				      new);
+		else
+			terminal_line(to, LINE "port %s %s on %s", "", port->label,
+				      port->from ? "closes" : "stays", old);
+	}
+}
+
 /* --- the short form */
 
 /* If the log cannot be read, a branch is shown like any other namespace. */
@@ -53,6 +69,7 @@ static void print_branch(FILE *to, const struct risk_loss *loss, const char *ns,
 	_cleanup_(strv_freep) char **volumes = NULL;
 	_cleanup_free_ char *phrase = NULL;
 	const char *reason = NULL, *label = NULL;
+	bool returns = false;
 
 	for (size_t i = 0; i < loss->n_services; i++) {
 		const struct risk_service *service = &loss->services[i];
@@ -60,6 +77,7 @@ static void print_branch(FILE *to, const struct risk_loss *loss, const char *ns,
 		if (!streq(service->ns, ns))
 			continue;
 		reason = reason ?: service->reason;
+		returns |= service->recovered > service->left;
 		if (!label || !service->left)
 			label = service->left ? "runs" : "stops";
 	}
@@ -67,14 +85,19 @@ static void print_branch(FILE *to, const struct risk_loss *loss, const char *ns,
 		if (streq(loss->volumes[i].ns, ns) && lacks_copy(&loss->volumes[i]))
 			strv_push_unique(&volumes, xstrdup(loss->volumes[i].volume));
 	phrase = screen_phrase("volume", "volumes", volumes);
-	if (fails_over && (label || volumes))
-		label = reason || volumes ? "left out" : "returns";
+	if (fails_over && label)
+		label = returns ? "returns" : "runs";
+	if (fails_over && (reason || volumes))
+		label = "left out";
 	if (volumes)
 		terminal_line(to, LINE "branch %s, which has no copy of %s", label ?: "no copy", ns,
 			      phrase);
 	else if (label)
 		terminal_line(to, LINE "branch %s%s%s", label, ns, reason ? ": " : "",
 			      reason ?: "");
+	for (size_t i = 0; i < loss->n_services; i++)
+		if (streq(loss->services[i].ns, ns))
+			print_ports(to, &loss->services[i]);
 }
 
 static bool is_alike(const struct risk_volume *a, const struct risk_volume *b)
@@ -133,22 +156,6 @@ static char *name_of(const struct risk_service *service)
 	if (sites)
 		return xasprintf("%s (service %s/%s)", list, service->ns, service->service);
 	return xasprintf("service %s/%s", service->ns, service->service);
-}
-
-static void print_ports(FILE *to, const struct risk_service *service)
-{
-	for (size_t i = 0; i < service->n_ports; i++) {
-		const struct published_port *port = &service->ports[i];
-		_cleanup_free_ char *old = machines_phrase(port->from ?: port->machines);
-		_cleanup_free_ char *new = machines_phrase(port->to);
-
-		if (port->to)
-			terminal_line(to, LINE "port %s moves from %s to %s", "", port->label, old,
-				      new);
-		else
-			terminal_line(to, LINE "port %s %s on %s", "", port->label,
-				      port->from ? "closes" : "stays", old);
-	}
 }
 
 static void print_service(FILE *to, const struct risk_service *service)

@@ -71,7 +71,7 @@ static void rotation_problem(const struct keyring *keyring, struct problem_list 
 	for (struct map_item *i = NULL; last && (i = map_next(&keyring->removed, i));) {
 		const struct member *member = i->value;
 
-		if (secret_recipient(last, i->key) && (!member->wiped || member->dismissed)) {
+		if (secret_recipient(last, i->key) && !member->erased) {
 			problem_add(problems, PROBLEM_CERTIFICATE_KEYS_EXPOSED, NULL,
 				    next_step_new("run `ployzctl cert rotate`"),
 				    "removed machine %s knows the keys of the certificates",

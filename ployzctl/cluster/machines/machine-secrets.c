@@ -60,7 +60,7 @@ int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_d
 	const struct member *member = find_removed(ctl, machine, &count);
 	struct machine_state request = { .life_cycle = MACHINE_REMOVED,
 					 .wiped = true,
-					 .dismissed = only_dismissed };
+					 .erased = !only_dismissed };
 
 	if (code)
 		return code;

@@ -233,7 +233,7 @@ static int conclude(struct failover_task *failover, int code)
 	if (ctl->options.json)
 		print_json(left);
 	if (failover->view.is_brief) {
-		result_print(failover, left, missing, hint);
+		result_print(failover, left, missing, hint, code != 0);
 		return missing && !code ? EXIT_FAILED : code;
 	}
 	print_next_steps(ctl, agreed);

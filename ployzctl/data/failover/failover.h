@@ -100,9 +100,10 @@ bool failover_open_source(struct failover_task *failover);
 /* --- result.c */
 
 /* Ends the short form. `left` is what the lost machines still have, and `missing` has the lines of
- * consent_missing() and pages_check(), whose step is `hint`. */
+ * consent_missing() and pages_check(), whose step is `hint`. `has_failed`: a deploy has printed an
+ * error. */
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
-		  char *const *missing, const char *hint);
+		  char *const *missing, const char *hint, bool has_failed);
 
 /* --- failover.c */
 

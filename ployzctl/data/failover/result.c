@@ -9,7 +9,7 @@ struct result {
 	const struct risk_loss *agreed, *left;
 	char **down;	      /* the namespaces that have a line in `missing` */
 	char **down_branches; /* the same for branches */
-	char **faults;	      /* the lines of `down` */
+	char **faults;	      /* the lines in `missing` that are not about a branch */
 	char **serving;	      /* the other members */
 	char **misdirected;   /* the results of hosts_of_machine() */
 };
@@ -169,7 +169,7 @@ static void print_down(const struct result *result, const char *hint)
 }
 
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
-		  char *const *missing, const char *hint)
+		  char *const *missing, const char *hint, bool has_failed)
 {
 	_cleanup_(result_clear) struct result result = { .failover = failover,
 							 .agreed = failover->agreed->losses,
@@ -181,9 +181,11 @@ void result_print(const struct failover_task *failover, const struct risk_loss *
 		look_up_hosts(&result);
 	for (char **hosts = result.misdirected; hosts && *hosts; hosts++)
 		screen_next(ctl, stderr, "change the DNS records, because %s", *hosts);
-	print_back(&result, !missing && !failover->doubts.count);
+	print_back(&result, !missing && !failover->doubts.count && !has_failed);
 	print_lost(&result);
 	print_down(&result, hint);
+	if (has_failed && !missing)
+		terminal_line(stdout, "the failover has committed, but with the errors above");
 	if (result.agreed->n_deploys || missing)
 		screen_next(ctl, stderr, "run `ployzctl doctor` for what remains");
 }

@@ -22,11 +22,12 @@ static bool is_blind(_unused_ const struct problem *problem, const void *userdat
 	return *(const bool *)userdata;
 }
 
-/* The problem `b` is of a branch, and a schedule will repair `r`. */
+/* The problems `b` and `B` are of a branch, and a schedule will repair `r`. */
 static struct problem_brief *brief_of(const struct problem *problem, _unused_ const void *userdata)
 {
-	const struct problem_brief brief = { .branch =
-						     streq(problem->what, "b") ? (char *)"b" : NULL,
+	const struct problem_brief brief = { .branch = strcasecmp(problem->what, "b") == 0
+							       ? (char *)"b"
+							       : NULL,
 					     .scheduled = streq(problem->what, "r") };
 
 	return codec_copy(&problem_brief_schema, &brief);
@@ -288,7 +289,8 @@ static void check_chat(struct alert_order *order, int second, const char *letter
 		{ "b", "b/b", PROBLEM_SITE_DOWN },	   { "e", "a/s", PROBLEM_SITE_ERRORS },
 		{ "m", "m", PROBLEM_MACHINE_UNREACHABLE }, { "d", "d", PROBLEM_DISK_FULL },
 		{ "c", "c", PROBLEM_CLOCK_SKEWED },	   { "r", "a/r", PROBLEM_STANDBY_MISSING },
-		{ "R", "a/r", PROBLEM_STANDBY_MISSING },
+		{ "R", "a/r", PROBLEM_STANDBY_MISSING },   { "L", "a/l", PROBLEM_VOLUME_LOST },
+		{ "B", "b/c", PROBLEM_SITE_DOWN },
 	};
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 
@@ -340,6 +342,12 @@ static void test_chat(void)
 		  "0:s 20:se 40:se 60: 400:", "20 problem: s\n60 ended: s\n", "20 40 60 " },
 		{ "unless they outlast it", "0:s 20:se 40:se 60:e 150:e",
 		  "20 problem: s\n60 ended: s\n150 problem: e\n", "20 40 60 " },
+		{ "damage to data is sent at once", "0:d 20:dL 40:dL",
+		  "20 problem: d\n40 problem: L\n", "20 40 " },
+		{ "one site is not the end of a branch's outage", "0:bB 20:bB 400:B 800:",
+		  "20 problem: branch b is down: b\n  and 1 more\n400 ended: b\n"
+		  "800 ended: branch b is down: B\n",
+		  "20 400 800 " },
 		{ "what a schedule repairs is not sent", "0:r 20:r 600:r 900:", "", "20 900 " },
 		{ "unless that fails", "0:r 20:r 900:R 1300:", "900 problem: R\n1300 ended: R\n",
 		  "20 1300 " },
