@@ -96,6 +96,10 @@ taken_use() { # taken_use SET WHEN
 	taken_is_whole "$1" "$2"
 	ok "$2, the unchanged project changes nothing" ctl m1 plan -f "$file"
 	ok "$2, nor does it in the branch" ctl m1 plan -f "$file" --namespace "$own"
+	for planned in "$taken" "$own"; do
+		like "$(ctl m1 plan -f "$file" --namespace "$planned" 2>&1)" ' 0 to start, 0 to replace, 0 to remove, 2 kept$' \
+			"$2, $planned keeps its containers"
+	done
 
 	ok "$2, this tree replaces db" ctl m1 restart "$taken/db"
 	is "$(identity_of "$taken")" "$(cat "$work/identity.$1")" "$2, db keeps its host name and address, and web keeps running"

@@ -78,8 +78,10 @@ echo 'services: {web: {image: "ployz-hello:1", cap_add: [NET_RAW]}}' >compose.ov
 like "$(on_screen plan | xargs -d '\n')" 'services.web \(ployz-hello:1\) +\+ cap_add: [^ ]* +[^+ ]' 'and of a new service only the privileges'
 like "$(on_screen deploy --dry-run -v)" '\+ ready\.' 'except with -v'
 run on_screen volume standby wiki/db-data --on m2
-is "$(echo "$out" | grep -c 'deploy') $(echo "$out" | grep -c 'sent .* in [0-9] pass')" '0 1' 'a standby is a copy, with one line for its passes' ||
-	diag "$out"
+left=$(echo "$out" | perl -0pe '1 while s/.*\n\e\[1A\e\[J//')
+like "$out" 'pass 1' 'a standby shows its passes'
+unlike "$left" 'deploy|pass' 'they are overwritten, and it is a copy, not a deploy'
+like "$(echo "$left" | tail -n 1)" 'm2 has a standby of volume db-data' 'it ends with its result'
 
 { ployzctl ns rm wiki --yes && "$compose" down --volumes; } >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 like "$(ployzctl plan 2>&1)" 'lack its data in volume anon-my-db-undeclared' 'an anonymous volume is not forgotten with its service'
