@@ -16,6 +16,17 @@
 /* With `ready.any_port`, a new process has this long to open its first port before another counts.
  */
 #define FIRST_PORT_USEC (5 * 1000000ull)
+/* The time for a guess that was wrong before; as long as leased watches a worker without a probe.
+ */
+#define GUESS_AGAIN_USEC (5 * 1000000ull)
+#define TRIAL_MAX_USEC (300 * 1000000ull)
+
+/* The state of a probe that was guessed from the image. */
+enum guess {
+	GUESS_USED,
+	GUESS_DROPPED, /* the instance becomes ready without it */
+	GUESS_TRIED,   /* it runs ever more rarely, and counts again once it succeeds */
+};
 
 struct prober {
 	struct agentd *agentd;
@@ -35,6 +46,7 @@ struct prober {
 	bool needs_image;		   /* the image has not been inspected yet */
 	bool timed_out;			   /* the last probe got no answer in time */
 	struct image_probe image;
+	enum guess guess;
 	size_t port;		      /* index of the exposed or declared port to try */
 	size_t ports_tried;	      /* those that the running probe has found closed */
 	bool first_port_opened;	      /* no other port counts any more */
@@ -74,13 +86,20 @@ static void skipped(struct prober *prober)
 
 static bool has_probe(const struct prober *prober)
 {
-	return prober->ready.http || prober->ready.tcp || prober->ready.exec ||
-	       prober->image.n_ports;
+	return prober->guess != GUESS_DROPPED && (prober->ready.http || prober->ready.tcp ||
+						  prober->ready.exec || prober->image.n_ports);
+}
+
+static void try_guess_later(struct prober *prober)
+{
+	prober->guess = GUESS_TRIED;
+	timer_arm(prober->due, MIN2(boot_now_usec() - prober->schedule.begun, TRIAL_MAX_USEC));
 }
 
 static void report_pass(struct prober *prober)
 {
-	const bool changed = !prober->schedule.ready || prober->schedule.failures > 0;
+	const bool changed =
+		!prober->schedule.ready || prober->schedule.failures > 0 || !has_probe(prober);
 	const uint64_t usec = schedule_passed(&prober->schedule, &prober->ready);
 
 	if (prober->miss)
@@ -90,8 +109,10 @@ static void report_pass(struct prober *prober)
 	prober->expected = NULL;
 	if (has_probe(prober))
 		timer_arm(prober->due, usec);
+	else if (prober->guess == GUESS_DROPPED)
+		try_guess_later(prober);
 	/* Call back last, because the callback may free the prober. */
-	if (changed || !has_probe(prober))
+	if (changed)
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 }
 
@@ -126,7 +147,7 @@ static void test_hang(struct prober *prober)
 						   prober->service,   &prober->ready,
 						   on_hang_test,      prober };
 
-	if (prober->hung && !prober->hang_test && prober->schedule.ready &&
+	if (prober->hung && !prober->hang_test && prober->schedule.ready && has_probe(prober) &&
 	    (prober->ready.exec || prober->ready.http))
 		prober->hang_test = hang_test_new(prober->agentd, &options);
 }
@@ -189,9 +210,19 @@ static void on_ports(void *userdata)
 	report_pass(prober);
 }
 
+static void use_guess_again(struct prober *prober)
+{
+	log_info("%s: the probe from %s has begun to succeed, and is used from now on",
+		 prober->fact->id, prober->image.source);
+	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, false);
+	prober->guess = GUESS_USED;
+}
+
 static void passed(struct prober *prober)
 {
 	cancel_probe(prober);
+	if (prober->guess == GUESS_TRIED)
+		use_guess_again(prober);
 	prober->ports_tried = 0;
 	prober->first_port_opened |= prober->port == 0;
 	if (!prober->expected) {
@@ -203,7 +234,7 @@ static void passed(struct prober *prober)
 		struct port_check *check = &prober->expected->items[i];
 
 		/* The image's HEALTHCHECK judges the pages. */
-		if (prober->ready.exec)
+		if (prober->ready.exec && has_probe(prober))
 			free(steal(check->host));
 		port_probe_add(prober->ports, prober->address, check);
 	}
@@ -211,11 +242,10 @@ static void passed(struct prober *prober)
 
 static void drop_guess(struct prober *prober)
 {
-	log_info("%s: the probe from %s has never succeeded; the instance is no longer probed",
+	log_info("%s: the probe from %s has never succeeded, and is ignored until it does",
 		 prober->fact->id, prober->image.source);
 	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, true);
-	prober->ready.exec = NULL;
-	prober->image.n_ports = 0;
+	prober->guess = GUESS_DROPPED;
 	passed(prober);
 }
 
@@ -265,6 +295,8 @@ static void missed(struct prober *prober, const char *error)
 	cancel_probe(prober);
 	if (next_port(prober))
 		timer_arm(prober->due, 0);
+	else if (prober->guess == GUESS_TRIED)
+		try_guess_later(prober);
 	else if (is_guessing(prober) &&
 		 boot_now_usec() - prober->schedule.begun >= image->guess_usec)
 		drop_guess(prober);
@@ -419,6 +451,36 @@ static uint64_t first_probe(const struct prober *prober)
 	return has_probe(prober) ? 0 : ready->running;
 }
 
+/* Whether the guess was wrong for another instance of the service on this machine, and is right for
+ * none that is ready. */
+static bool was_wrong_for_others(const struct prober *prober)
+{
+	bool wrong = false;
+
+	for (struct map_item *i = NULL; (i = map_next(&prober->agentd->controls, i));) {
+		const struct instance *other = ((const struct control *)i->value)->fact;
+
+		if (!streq(other->ns, prober->fact->ns) ||
+		    !streq(other->service, prober->fact->service))
+			continue;
+		if (records_flag(prober->agentd->records, other->id, RECORD_UNPROBED))
+			wrong = true;
+		else if (other->state == INSTANCE_READY)
+			return false;
+	}
+	return wrong;
+}
+
+static void recall_guess(struct prober *prober)
+{
+	if (!prober->image.guess_usec || !has_probe(prober))
+		return;
+	if (records_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED))
+		prober->guess = GUESS_DROPPED;
+	else if (was_wrong_for_others(prober))
+		prober->image.guess_usec = GUESS_AGAIN_USEC;
+}
+
 static void on_image(const struct engine_answer *answer, void *userdata)
 {
 	struct prober *prober = userdata;
@@ -427,6 +489,7 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 	prober->inspection = NULL;
 	if (engine_ok(answer)) {
 		image_probe_read(answer->json, prober->service, &prober->ready, &prober->image);
+		recall_guess(prober);
 	} else if (answer->error < 0) {
 		skipped(prober);
 		return;
@@ -483,6 +546,11 @@ static void on_due(void *userdata)
 		skipped(prober);
 		return;
 	}
+	/* Without a probe, the process has run for the required time. */
+	if (!has_probe(prober)) {
+		passed(prober);
+		return;
+	}
 	if (prober->ready.exec) {
 		exec_probe_start(prober->exec);
 		return;
@@ -490,10 +558,8 @@ static void on_due(void *userdata)
 	timer_arm(prober->timeout, prober->ready.timeout);
 	if (prober->ready.http)
 		try_http(prober);
-	else if (prober->ready.tcp || prober->image.n_ports)
+	else
 		try_tcp(prober);
-	else /* the service has no probe, and its process has run for the required time */
-		passed(prober);
 }
 
 struct prober *prober_new(struct agentd *agentd, const struct service *service,
@@ -535,8 +601,7 @@ void prober_use_uptime(struct prober *prober, uint64_t usec)
 
 void prober_use_image(struct prober *prober, const struct instance *fact)
 {
-	if (!prober->ready.image || prober->service->once ||
-	    records_flag(prober->agentd->records, fact->id, RECORD_UNPROBED))
+	if (!prober->ready.image || prober->service->once)
 		return;
 	prober->fact = fact;
 	prober->needs_image = true;

@@ -54,7 +54,7 @@ for name in docker podman; do
 	like "$out$err" 'exit code 4; starting it again \(start 2\)' 'and reports the restart'
 	is "$(runs)" 'migrate seed' 'a dependent service waits for the migration'
 	is "$(ployzctl exec "$engine/checked" -- cat /tmp/probe)" checked 'the HEALTHCHECK is the probe'
-	unlike "$(cat "$lab/$machine/log/agentd.log")" 'no longer probed' 'the second exposed port is found'
+	unlike "$(cat "$lab/$machine/log/agentd.log")" 'has never succeeded' 'the second exposed port is found'
 	like "$(ployzctl ps "$engine")" 'migrate .* finished ' 'ps shows a finished instance'
 	like "$(ployzctl logs "$engine/migrate")" migrated 'it keeps its output'
 	for verb in status 'top --once' 'ns ls'; do

@@ -85,6 +85,13 @@ static const struct row {
 	{ IMAGE ",'command':['x']", CHECK, "+18", "starting", "running", NULL },
 	{ IMAGE ",'command':['x']", CHECK, "+21 agentd +9", "ready", "running", NULL },
 	{ IMAGE ",'command':['x']", CHECK, "well +2 sick +40", "unready", "running", NULL },
+	{ IMAGE ",'command':['x']", CHECK, "+21 +900", "ready", "running", NULL },
+	{ IMAGE ",'command':['x']", CHECK, "+21 well +22 sick +40", "unready", "running", NULL },
+	{ IMAGE ",'command':['x']", CHECK, "+900 well +301 sick +40", "unready", "running", NULL },
+	{ IMAGE ",'command':['x']", CHECK, "+21 agentd well +9 sick +40", "unready", "running",
+	  NULL },
+	{ IMAGE ",'command':['x']", CHECK, "+21 well +22 agentd sick +40", "unready", "running",
+	  NULL },
 	{ IMAGE ",'command':['x']", EXPOSE, "+2", "ready", "running", NULL },
 	{ IMAGE ",'ports':{'p':{'port':9}}", EXPOSE, "+9", "failed", "exited", "first TCP port" },
 	{ IMAGE, "{'ExposedPorts':{'53/udp':{}}}", "+2", "ready", "running", NULL },
@@ -112,9 +119,48 @@ static void check(const struct row *row)
 	world_end();
 }
 
+/* The steps apply to the first instance. The second one starts afterwards, with a failing check. */
+static const struct successor {
+	const char *image, *steps, *service;
+	int ready_s;
+} successors[] = {
+	{ CHECK, "+21", "web", 5 },	      { CHECK, "+21 stop +1 agentd +1", "web", 5 },
+	{ CHECK, "+21", "other", 20 },	      { CHECK, "well +2", "web", 20 },
+	{ CHECK, "+21 well +22", "web", 20 }, { EXPOSE, "+61", "web", 5 },
+	{ EXPOSE, "+61", "other", 60 },
+};
+
+static void check_successor(const struct successor *row)
+{
+	const char *service = streq(row->image, CHECK) ? IMAGE ",'command':['x']" : IMAGE;
+	_cleanup_(strv_freep) char **steps = strv_split(row->steps, " ");
+	_cleanup_free_ char *name = xasprintf("after %s, an instance of %s waits %d s", row->steps,
+					      row->service, row->ready_s);
+	_cleanup_free_ char *id = xasprintf("shop.%s.1.d1", row->service);
+	_cleanup_json_ json_t *image = json_of(row->image);
+
+	world_with_deploy(&d1);
+	engine.image_config = image;
+	engine.exec_code = 1;
+	ask_start(&d1, "web", 0, service);
+	pass(SECOND);
+	for (char **word = steps; *word; word++)
+		step(*word);
+	engine.exec_code = 1;
+	take_lock(&d1);
+	ask_start(&d1, row->service, 1, service);
+	pass((uint64_t)(row->ready_s - 1) * SECOND);
+	is(instance_label(facts_get(agentd->facts, id)), "starting", name);
+	pass(3 * SECOND);
+	is(instance_label(facts_get(agentd->facts, id)), "ready", "  and is then ready");
+	world_end();
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		check(&rows[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(successors); i++)
+		check_successor(&successors[i]);
 	return surroundings_done();
 }
