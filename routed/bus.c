@@ -1,6 +1,9 @@
 /* Bus: serves the `applied`, `drained`, `routes`, `traffic`, `failures` and `status` endpoints. */
 #include "routed/routed.h"
 
+/* A `routes` request gets the last known state if HAProxy does not answer in this time. */
+#define ROUTES_WAIT_USEC 250000ull
+
 #include "lib/daemon/libraries.h"
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -118,10 +121,9 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	}
 }
 
-static void on_routes(struct bus_call *call, void *request, void *userdata)
+static void answer_routes(const struct routed *routed, struct bus_call *call)
 {
-	const struct routes_request *wanted = request;
-	struct routed *routed = userdata;
+	const struct routes_request *wanted = bus_call_request(call);
 	_cleanup_(route_list_freep) struct route_list *list = codec_new(&route_list_schema);
 	uint64_t stale = projection_stale_since(routed->projection);
 
@@ -138,8 +140,45 @@ static void on_routes(struct bus_call *call, void *request, void *userdata)
 		view_route(routed, &routed->table->routes[i], wanted->brief,
 			   array_add(list->routes, list->n_routes));
 	bus_call_ok(call, list);
+}
+
+static bool answer_waiter(struct waiter *waiter, void *userdata)
+{
+	answer_routes(userdata, waiter->call);
+	return true;
+}
+
+static void on_routes_timer(void *userdata)
+{
+	struct routed *routed = userdata;
+
+	waiters_answer(&routed->routes_waiters, answer_waiter, routed);
+}
+
+/* Most polls do not read the connections and the health of the servers. An HAProxy that has not
+ * answered the last poll is not waited for. */
+static bool needs_read(const struct routed *routed)
+{
+	const uint64_t now_usec = boot_now_usec();
+
+	return routed->known && now_usec - routed->read_usec > POLL_USEC &&
+	       now_usec - routed->answered_usec <= POLL_USEC + ROUTES_WAIT_USEC;
+}
+
+static void on_routes(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	static const struct watermark any;
+	struct routed *routed = userdata;
+	const bool outdated = needs_read(routed);
+
+	if (outdated) {
+		waiters_add(&routed->routes_waiters, call, &any, routed->projection);
+		timer_arm_within(routed->routes_timer, ROUTES_WAIT_USEC);
+	} else {
+		answer_routes(routed, call);
+	}
 	/* The sender may be waiting for a certificate. */
-	if (keys_are_outdated(&routed->keys))
+	if (outdated || keys_are_outdated(&routed->keys))
 		sync_poll(routed);
 }
 
@@ -254,6 +293,7 @@ static const struct bus_endpoint verbs[] = {
 
 int routed_serve(struct routed *routed)
 {
+	routed->routes_timer = timer_new(routed->loop, on_routes_timer, routed);
 	routed->daemon->health_ops = &routed_health;
 	return daemon_serve(routed->daemon, verbs, ARRAY_SIZE(verbs), status, routed);
 }

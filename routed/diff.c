@@ -8,6 +8,7 @@
 void diff_clear(struct diff *diff)
 {
 	strv_free(diff->commands);
+	strv_free(diff->closing);
 	free(diff->reload);
 	free(diff->refused);
 	*diff = (struct diff){ 0 };
@@ -497,7 +498,11 @@ static void close_servers(const struct table *table, const struct map *names,
 		const struct actual_server *server = &actual->servers[i];
 		const struct table_backend *backend = map_get(names, server->backend);
 
-		if (backend ? is_wanted(backend, server) : serves_held(table, actual, server))
+		if (backend && is_wanted(backend, server))
+			continue;
+		if (!is_hold(server) || is_used(server))
+			strv_push_unique(&diff->closing, xstrdup(server->backend));
+		if (!backend && serves_held(table, actual, server))
 			continue;
 		if (is_hold(server)) {
 			if (server->state == SERVER_READY)

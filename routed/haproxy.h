@@ -104,6 +104,7 @@ struct diff {
 	char *refused;	   /* first command that HAProxy refused, with the reason; or NULL */
 	char *reload;	   /* why a reload must follow the commands, or NULL */
 	bool reload_first; /* the commands would close servers that only the reload replaces */
+	char **closing;	   /* backends with a server that waits to be closed or deleted */
 };
 void diff_clear(struct diff *diff);
 /* Assigns a slot to each HTTP backend of the table. In order of preference, this is the backend's

@@ -191,6 +191,8 @@ void routed_free(struct routed *routed)
 		return;
 	waiters_clear(&routed->applied_waiters);
 	waiters_clear(&routed->drained_waiters);
+	waiters_clear(&routed->routes_waiters);
+	timer_free(routed->routes_timer);
 	traffic_sampler_free(routed->sampler);
 	greeter_free(routed->http_greeter);
 	greeter_free(routed->https_greeter);

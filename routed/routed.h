@@ -14,6 +14,8 @@
 
 /* Interval for polling HAProxy's connections and process id. */
 #define POLL_USEC 1000000ull
+/* This often, a poll reads HAProxy's whole state, to find changes that routed has not made. */
+#define READ_USEC 30000000ull
 /* Poll interval while a `drained` request is pending; HAProxy does not report closed
  * connections. */
 #define DRAIN_USEC 50000ull
@@ -64,6 +66,7 @@ enum sync_state {
 	SYNC_BACKOFF,	       /* waiting to retry after an error */
 	SYNC_PUSHING,	       /* sending a change without reading HAProxy's state first */
 	SYNC_READING,	       /* reading HAProxy's state */
+	SYNC_GLANCING,	       /* reading a small part of it: see glance.c */
 	SYNC_WRITING,	       /* sending the difference between that state and the table */
 	SYNC_LISTING,	       /* asking the master for its list of old processes */
 	SYNC_COUNTING,	       /* reading the connection counts of the old processes */
@@ -128,6 +131,9 @@ struct routed {
 	bool known;			/* `actual` reflects a running HAProxy */
 	bool sent;			/* commands were sent since `actual` was read */
 	uint64_t answered_usec;		/* CLOCK_BOOTTIME of HAProxy's last answer, or 0 */
+	uint64_t read_usec;		/* the same for its whole state */
+	uint64_t retried_usec;		/* CLOCK_BOOTTIME at which a glance last looked for work */
+	char **glanced;			/* the backends whose connections the glance reads */
 	struct mark syncing;		/* table that is being applied */
 	struct mark reached;		/* table that is in effect in HAProxy */
 	struct mark applied;		/* table that is both in effect and saved */
@@ -144,6 +150,8 @@ struct routed {
 	struct timer *timer;		/* timeout for states that have no session */
 	struct waiters applied_waiters; /* `applied` requests */
 	struct waiters drained_waiters; /* `drained` requests */
+	struct waiters routes_waiters;	/* `routes` requests that wait for current connections */
+	struct timer *routes_timer;	/* answers them */
 	struct session *streams;	/* reads HAProxy's sessions for them, or NULL */
 	uint64_t streams_usec;		/* CLOCK_BOOTTIME at which it has last begun */
 };
@@ -153,11 +161,23 @@ void sync_free(struct routed *routed);
 void sync_table(struct routed *routed, const struct watermark *watermark);
 /* Applies a change in the set of reachable machines. */
 void sync_observed(struct routed *routed);
-/* Reads the connections now rather than at the next poll. */
+/* Reads HAProxy's state now rather than at the next poll. */
 void sync_poll(struct routed *routed);
 /* If any requests are waiting for the table that is in effect, saves the table and answers those
  * requests. */
 void sync_confirm(struct routed *routed);
+
+/* --- glance.c */
+
+/* Whether `actual` is current apart from what a glance reads. */
+bool glance_suffices(const struct routed *routed);
+/* Returns the commands of a glance, or NULL if reading everything is cheaper. The caller frees
+ * them. */
+char **glance_commands(struct routed *routed);
+/* Updates `actual` from the replies. Returns false if the whole state must be read. */
+bool glance_take(struct routed *routed, char *const *replies);
+/* Whether another diff or save could have an effect, although the table is the same. */
+bool glance_leaves_work(struct routed *routed);
 
 /* --- ports.c */
 

@@ -2,7 +2,8 @@
  * sends the difference and, if necessary, requests a reload from the master and starts over.
  * Every cycle starts by reading that state, so no special handling is needed when routed or HAProxy
  * restarts or the table changes. To apply a change quickly, the difference from HAProxy's last
- * known state is pushed first; the next cycle corrects any remaining difference.
+ * known state is pushed first; the next cycle corrects any remaining difference. While nothing is
+ * sent, most cycles only glance at the state.
  *
  * Until the projection has loaded, routed does not modify HAProxy, whose state may be newer than
  * the saved table. */
@@ -19,7 +20,7 @@
 enum read_command { READ_INFO, READ_BACKENDS, READ_SERVERS, READ_CONNECTIONS, READ_MAP };
 enum sync_event {
 	EVENT_CHANGED, /* the table has changed */
-	EVENT_DRAIN,   /* a `drained` request needs a count of connections */
+	EVENT_DRAIN,   /* a request needs a count of connections */
 	EVENT_TIMER,
 	EVENT_SESSION, /* the session has ended: see `session_error` and `replies` */
 	EVENTS,
@@ -110,7 +111,9 @@ static enum sync_state end_cycle(struct routed *routed)
 {
 	if (routed->changed)
 		return push_change(routed);
-	return wait_in(routed, SYNC_IDLE, routed->drained_waiters.count ? DRAIN_USEC : POLL_USEC);
+	if (routed->drained_waiters.count || routed->routes_waiters.count)
+		return wait_in(routed, SYNC_IDLE, DRAIN_USEC);
+	return wait_in(routed, SYNC_IDLE, POLL_USEC);
 }
 
 /* The old processes then cannot be asked, which does not mean that they have no connections. */
@@ -148,9 +151,23 @@ static enum sync_state after_list(struct routed *routed)
 	return end_cycle(routed);
 }
 
+/* Old processes keep their connections after a reload, so a `drained` request must count those
+ * connections too. */
+static enum sync_state count_older(struct routed *routed)
+{
+	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
+					     : end_cycle(routed);
+}
+
+static void sync_certificates(struct routed *routed)
+{
+	if (actual_has_backend(&routed->actual, HAS_HTTPS) &&
+	    routed->table->state != GATEWAY_REMOVED)
+		loader_sync(routed->loader, routed->table, routed->actual.pid);
+}
+
 /* HAProxy now has the table, except for routes that depend on a reload that failed (see
- * routed_route_error). Old processes keep their connections after a reload, so a `drained` request
- * must count those connections too. */
+ * routed_route_error). */
 static enum sync_state table_reached(struct routed *routed)
 {
 	const struct watermark *watermark = &routed->syncing.watermark;
@@ -160,13 +177,10 @@ static enum sync_state table_reached(struct routed *routed)
 			      routed->table->n_routes, (long long)watermark->intent,
 			      (long long)watermark->facts);
 	routed->reached = routed->syncing;
-	if (actual_has_backend(&routed->actual, HAS_HTTPS) &&
-	    routed->table->state != GATEWAY_REMOVED)
-		loader_sync(routed->loader, routed->table, routed->actual.pid);
+	sync_certificates(routed);
 	closer_sync(routed->closer);
 	sync_confirm(routed);
-	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
-					     : end_cycle(routed);
+	return count_older(routed);
 }
 
 /* --- reload */
@@ -388,9 +402,11 @@ static int take_replies(struct routed *routed)
 	char *const *replies = routed->replies;
 	const int64_t last_pid = routed->actual.pid;
 
+	if (routed->routes_waiters.count)
+		timer_arm(routed->routes_timer, 0);
 	if (routed->session_error)
 		return routed->session_error;
-	routed->answered_usec = boot_now_usec();
+	routed->answered_usec = routed->read_usec = boot_now_usec();
 	if (actual_read_info(&actual, replies[READ_INFO]) < 0 ||
 	    actual_read_servers(&actual, replies[READ_SERVERS]) < 0 ||
 	    actual_read_connections(&actual, replies[READ_CONNECTIONS]) < 0 ||
@@ -443,6 +459,41 @@ static enum sync_state after_reload_check(struct routed *routed)
 		xstrdup("cannot reload HAProxy: it did not load the new configuration"));
 }
 
+/* --- glancing */
+
+static enum sync_state glance(struct routed *routed)
+{
+	_cleanup_(strv_freep) char **commands =
+		glance_suffices(routed) ? glance_commands(routed) : NULL;
+
+	if (!commands)
+		return read_proxy(routed);
+	timer_disarm(routed->timer);
+	haproxy_session(routed->loop, routed->socket, commands, on_session, routed,
+			&routed->session);
+	return SYNC_GLANCING;
+}
+
+/* A diff takes time for each service, so the quick polls of a drain make only one a second. */
+static enum sync_state after_glance(struct routed *routed)
+{
+	if (routed->session_error)
+		return session_failed(routed, routed->session_error);
+	if (!glance_suffices(routed) || !glance_take(routed, routed->replies))
+		return read_proxy(routed);
+	routed->answered_usec = boot_now_usec();
+	if (routed->changed || routed->reached.version != routed->version)
+		return write_diff(routed);
+	if (routed->answered_usec - routed->retried_usec >= POLL_USEC) {
+		routed->retried_usec = routed->answered_usec;
+		if (glance_leaves_work(routed))
+			return write_diff(routed);
+		sync_certificates(routed);
+	}
+	confirmation_answer_applied(routed);
+	return count_older(routed);
+}
+
 /* --- changes */
 
 /* Errors are not reported here: the cycle that follows sends the failed commands again. */
@@ -472,9 +523,10 @@ static enum sync_state push_change(struct routed *routed)
 	make_diff(routed);
 	if (routed->diff.commands && !routed->diff.reload)
 		return send_diff(routed, SYNC_PUSHING);
-	if (routed->diff.reload || routed->drained_waiters.count || routed->reload_error ||
-	    poll_is_overdue(routed))
+	if (routed->diff.reload || routed->reload_error)
 		return read_proxy(routed);
+	if (routed->drained_waiters.count || poll_is_overdue(routed))
+		return glance(routed);
 	return table_reached(routed);
 }
 
@@ -501,7 +553,7 @@ static enum sync_state poll_proxy(struct routed *routed)
 {
 	/* Do not build a table from a partial view, which may be inconsistent. */
 	if (!routed->loaded || routed->partial || !ports_any_freed(routed))
-		return read_proxy(routed);
+		return glance(routed);
 	rebuild_table(routed, &routed->table->watermark);
 	return push_change(routed);
 }
@@ -524,6 +576,7 @@ static const struct {
 	[SYNC_BACKOFF] = { "backoff", { read_proxy, nop, read_proxy, NULL } },
 	[SYNC_PUSHING] = { "pushing", { nop, nop, NULL, after_push } },
 	[SYNC_READING] = { "reading", { nop, nop, NULL, after_read } },
+	[SYNC_GLANCING] = { "glancing", { nop, nop, NULL, after_glance } },
 	[SYNC_WRITING] = { "writing", { nop, nop, NULL, after_write } },
 	[SYNC_LISTING] = { "listing", { nop, nop, NULL, after_list } },
 	[SYNC_COUNTING] = { "counting", { nop, nop, NULL, after_count } },
@@ -600,6 +653,7 @@ void sync_free(struct routed *routed)
 	table_free(routed->table);
 	json_decref(routed->last_good);
 	map_clear(&routed->listen_errors, free);
+	strv_free(routed->glanced);
 	free(routed->reload_error);
 	free(routed->proxy_error);
 }

@@ -41,6 +41,7 @@ static struct {
 	const char *refuse;  /* commands that contain this are refused; or NULL */
 	const char *foreign; /* a command that gets the reply of a foreign HAProxy; or NULL */
 	struct strbuf asked; /* commands that change something */
+	int64_t reads;	     /* of the state of all servers */
 } haproxy;
 
 static void fake_process_clear(struct fake_process *process)
@@ -133,14 +134,17 @@ static void haproxy_replace(void)
 
 /* --- replies */
 
-static char *fake_stats(const struct fake_process *process)
+/* `backend` is a name, or -1 for all. */
+static char *fake_stats(const struct fake_process *process, const char *backend)
 {
 	struct strbuf out = STRBUF_INIT;
 
 	strbuf_puts(&out, "# pxname,svname,qcur,qmax,scur,smax\n");
 	for (size_t i = 0; i < process->n_servers; i++)
-		strbuf_printf(&out, "%s,%s,0,0,%lld,9\n", process->servers[i].backend,
-			      process->servers[i].name, (long long)process->servers[i].connections);
+		if (streq(backend, "-1") || streq(backend, process->servers[i].backend))
+			strbuf_printf(&out, "%s,%s,0,0,%lld,9\n", process->servers[i].backend,
+				      process->servers[i].name,
+				      (long long)process->servers[i].connections);
 	return strbuf_steal(&out);
 }
 
@@ -172,10 +176,15 @@ static char *fake_show(const struct fake_process *process, const char *what)
 				 (long long)process->pid,
 				 (unsigned long long)((fake_now - process->started_usec) / 1000000),
 				 process->stopping);
-	if (str_starts(what, "stat "))
-		return fake_stats(process);
-	if (str_starts(what, "servers"))
+	if (str_starts(what, "stat ")) {
+		_cleanup_(strv_freep) char **words = strv_split(what, " ");
+
+		return fake_stats(process, words[1]);
+	}
+	if (str_starts(what, "servers")) {
+		haproxy.reads++;
 		return fake_servers(process);
+	}
 	if (str_starts(what, "backend")) {
 		strbuf_puts(&out, "# name\n");
 		for (char **backend = process->backends; backend && *backend; backend++)
@@ -272,7 +281,7 @@ static char *fake_master_reply(const char *text)
 					   (long long)haproxy.older.pid)
 			       : xstrdup("# workers\n2 worker 1\n");
 	if (streq(text, stat))
-		return fake_stats(&haproxy.older);
+		return fake_stats(&haproxy.older, "-1");
 	strbuf_printf(&haproxy.asked, "%s%s", haproxy.asked.size ? ", " : "", text);
 	if (!streq(text, "reload"))
 		return xstrdup("");

@@ -371,7 +371,8 @@ static const char *kept(const char *text)
 /* HAProxy: `down` (it does not answer), `up`, `start` (another process, from the files), `hang`,
  * `go`, `one` (session ends), `master ERRNO`, `reload MODE`, `replace` (a reload takes effect),
  * `refuse TEXT`, `foreign COMMAND`, `allow`, `stopping`, `clients PLACE NUMBER`, `left PLACE
- * NUMBER` (of the older process), `asked`, `servers`. */
+ * NUMBER` (of the older process), `unmap` (empties the map), `asked`, `reads` (of all servers,
+ * since the last such command), `servers`. */
 static bool change_haproxy(const char *verb, char **words, struct strbuf *said)
 {
 	if (streq(verb, "down") || streq(verb, "up")) {
@@ -401,6 +402,12 @@ static bool change_haproxy(const char *verb, char **words, struct strbuf *said)
 	} else if (streq(verb, "clients") || streq(verb, "left")) {
 		fake_server_find(*verb == 'c' ? &haproxy.process : &haproxy.older, words[0])
 			->connections = atoi(words[1]);
+	} else if (streq(verb, "unmap")) {
+		strv_free(steal(haproxy.process.routes));
+	} else if (streq(verb, "reads")) {
+		say(said, "");
+		strbuf_printf(said, "%lld reads", (long long)haproxy.reads);
+		haproxy.reads = 0;
 	} else if (streq(verb, "asked")) {
 		say(said, haproxy.asked.text);
 		strbuf_clear(&haproxy.asked);
@@ -708,6 +715,24 @@ static const struct {
 	  SHOP_QUIET
 	  "wait 900; settle; wait 900; settle; wait 900; settle; wait 900; settle; status problems",
 	  "[]" },
+	{ "an idle gateway reads all servers every 30 s",
+	  SHOP_QUIET "wait 1000; reads; wait 29000; reads; wait 1000; reads; wait 60000; reads",
+	  "2 reads; 0 reads; 1 reads; 2 reads" },
+	{ "which undoes a change of another program",
+	  SHOP_QUIET "wait 1000; unmap; wait 29000; served h.test/; wait 1000; served h.test/",
+	  "none; p1|raw|shop/web/http" },
+	{ "a drain counts connections without reading all servers",
+	  SHOP_QUIET "clients p1/shop1 2; facts shop shop1=ready shop2=ready; head shop 2 h.test/; "
+		     "settle; drain a 9000 shop1; quiet; reads; wait 5000; reads; "
+		     "clients p1/shop1 0; wait 100; wait 1000; asked",
+	  "3 reads; 0 reads; a 0 left; set server p1/shop1 state maint" },
+	{ "a `routes` request gets the current connections",
+	  SHOP_QUIET "wait 5000; clients p1/shop1 7; routes; wait 0",
+	  "routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 7>]" },
+	{ "or soon the last ones, if HAProxy has just begun to hang",
+	  SHOP_QUIET "wait 5000; hang; clients p1/shop1 7; routes; wait 249; reads; wait 1; go",
+	  "2 reads; routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready "
+	  "0>]" },
 	{ "HAProxy hangs",
 	  SHOP_QUIET
 	  "hang; wait 1000; routes; wait 1999; routes; wait 1; routes; status haproxy; go; routes",
