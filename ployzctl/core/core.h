@@ -95,6 +95,8 @@ struct ployzctl {
 	struct quotes *quotes;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
 	bool opened;	       /* session_open() has succeeded */
+	bool in_lab;	       /* the process has entered the network of a lab machine */
+	int first_network;     /* if so, a descriptor of the network that it has left */
 	bool in_doubt;	       /* a change that was submitted is being followed */
 	bool ended;	       /* session_end() was called, so every blocking call fails */
 	int exit_code;	       /* from session_end() */

@@ -307,11 +307,17 @@ int session_loop(struct ployzctl *ctl)
 
 /* The bus of a lab machine listens on the loopback interface of that machine's network
  * namespace. */
-static int enter_network(const char *path, struct failure *failure)
+static int enter_network(struct ployzctl *ctl, struct failure *failure)
 {
+	const char *path = ctl->context.network;
+	_cleanup_close_ int here = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	int r = fd < 0 || setns(fd, CLONE_NEWNET) < 0 ? -errno : 0;
 
+	if (r == 0 && !ctl->in_lab) {
+		ctl->in_lab = true;
+		ctl->first_network = fd_steal(&here);
+	}
 	if (r == 0)
 		return 0;
 	return failure_set(failure, FAILURE_UNREACHABLE,
@@ -401,7 +407,7 @@ int session_find(struct ployzctl *ctl, struct failure *failure)
 		return r;
 	next_use_logs(ctl->context.logs);
 	find_machine(ctl);
-	return ctl->context.network ? enter_network(ctl->context.network, failure) : 0;
+	return ctl->context.network ? enter_network(ctl, failure) : 0;
 }
 
 int session_open(struct ployzctl *ctl)
@@ -462,4 +468,6 @@ void session_close(struct ployzctl *ctl)
 	tunnel_free(steal(ctl->tunnel));
 	context_clear(&ctl->context);
 	free(ctl->context_file);
+	if (ctl->in_lab)
+		closep(&ctl->first_network);
 }

@@ -39,16 +39,29 @@ void image_meter_clear(struct image_meter *meter);
 
 struct image_save {
 	const char *engine, *image;
-	char *arch;
+	char *id, *arch;
 	char **layers;
+	int64_t image_bytes;
 	struct tool tool;
 	int file; /* begins as -1 */
 	uint64_t size;
+	bool whole; /* the file is complete, and has all layers */
 };
-/* Sets `arch` and `layers`, and lets the engine write the file in the background. */
+/* Sets `id`, `arch` and `layers`. The engine begins to export a small image in the background. */
 int image_save_start(struct image_save *save, struct failure *failure);
-int image_save_await(struct ployzctl *ctl, struct image_save *save, struct image_meter *meter,
-		     struct failure *failure);
+/* Completes the file, which may lack the content of the first `omit` layers. It may be called again
+ * with another number. */
+int image_save_await(struct ployzctl *ctl, struct image_save *save, size_t omit,
+		     struct image_meter *meter, struct failure *failure);
 void image_save_clear(struct image_save *save);
+
+/* --- image-receive.c: lets the engine push an image, so that it need not read the lower layers */
+
+/* Writes the archive to the empty file of `save`. The first `omit` layers may be empty in it.
+ * Returns 0 or a negative errno: -ENOTSUP if this engine cannot deliver this image that way, and
+ * -ECHILD if it has failed. */
+int image_receive(struct ployzctl *ctl, struct image_save *save, size_t omit);
+/* Returns the only manifest in the array that describes an image with that many layers, or NULL. */
+const json_t *image_choose_manifest(const json_t *manifests, size_t layers);
 
 #endif

@@ -12,7 +12,10 @@
 #define MEMORY_MAX_BYTES ((int64_t)256 << 20) /* a larger image goes to the disk */
 #define PIPE_BYTES (1 << 20)
 #define WAIT_MS 50
-#define DESCRIPTION "--format={{.Size}} arch={{.Architecture}}{{range .RootFS.Layers}} {{.}}{{end}}"
+/* The export of a smaller image takes less time than the commands of a push. */
+#define PUSH_MIN_BYTES ((int64_t)32 << 20)
+#define DESCRIPTION \
+	"--format={{.Size}} arch={{.Architecture}} {{.ID}}{{range .RootFS.Layers}} {{.}}{{end}}"
 
 /* The caller frees *ret, also after a failure. */
 static int read_output(const char *const *argv, char **ret, struct failure *failure)
@@ -61,30 +64,42 @@ static int open_file(int64_t bytes)
 	return file < 0 || unlink(path) < 0 ? -1 : fd_steal(&file);
 }
 
-int image_save_start(struct image_save *save, struct failure *failure)
+static int reset_file(struct image_save *save, struct failure *failure)
+{
+	closep(&save->file);
+	save->size = 0;
+	save->file = open_file(save->image_bytes);
+	return save->file < 0 ? fail_to_keep(save, -errno, failure) : 0;
+}
+
+static int begin_export(struct image_save *save, struct failure *failure)
 {
 	const char *const argv[] = { save->engine, "save", "--", save->image, NULL };
+	const int r = reset_file(save, failure);
+
+	return r < 0 ? r : tool_start(&save->tool, argv, STDOUT_FILENO, failure);
+}
+
+int image_save_start(struct image_save *save, struct failure *failure)
+{
 	const char *const inspect[] = { save->engine, "image",	   "inspect", DESCRIPTION,
 					"--",	      save->image, NULL };
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *text = NULL;
-	int64_t bytes = 0;
-	int r = tool_start(&save->tool, argv, STDOUT_FILENO, failure);
+	const int r = read_output(inspect, &text, failure);
 
-	if (r == 0)
-		r = read_output(inspect, &text, failure);
 	if (r < 0)
 		return r;
 	words = strv_split(text, " \n");
-	if (strv_count(words) < 2 || int_parse(words[0], 0, INT64_MAX, &bytes) < 0 ||
+	if (strv_count(words) < 3 || int_parse(words[0], 0, INT64_MAX, &save->image_bytes) < 0 ||
 	    !str_starts(words[1], "arch="))
 		return failure_set(failure, FAILURE_FAILED, "take the image from a registry",
 				   "cannot read image %s: `%s image inspect` prints '%.80s'",
 				   save->image, save->engine, text);
 	save->arch = xstrdup(words[1] + strlen("arch="));
-	save->layers = strv_copy(words + 2);
-	save->file = open_file(bytes);
-	return save->file < 0 ? fail_to_keep(save, -errno, failure) : 0;
+	save->id = xstrdup(words[2]);
+	save->layers = strv_copy(words + 3);
+	return save->image_bytes < PUSH_MIN_BYTES ? begin_export(save, failure) : 0;
 }
 
 /* Copies the engine's output for WAIT_MS. Returns 1 at its end, 0, or a negative errno. */
@@ -103,8 +118,8 @@ static int copy_output(struct image_save *save)
 	return 0;
 }
 
-int image_save_await(struct ployzctl *ctl, struct image_save *save, struct image_meter *meter,
-		     struct failure *failure)
+static int await_export(struct ployzctl *ctl, struct image_save *save, struct image_meter *meter,
+			struct failure *failure)
 {
 	int r = 0;
 
@@ -120,10 +135,51 @@ int image_save_await(struct ployzctl *ctl, struct image_save *save, struct image
 	return r < 0 ? fail_to_keep(save, r, failure) : tool_finish(&save->tool, failure);
 }
 
+/* Returns 1 if the engine has pushed the image, or 0 if it has to export it. */
+static int try_push(struct ployzctl *ctl, struct image_save *save, size_t omit,
+		    struct image_meter *meter, struct failure *failure)
+{
+	int r = reset_file(save, failure);
+
+	if (r < 0)
+		return r;
+	image_meter_show(meter, "reading the image", 0, 0);
+	r = image_receive(ctl, save, omit);
+	image_meter_clear(meter);
+	if (r == 0 || r == -EINTR)
+		return r == 0 ? 1 : r;
+	if (r != -ENOTSUP)
+		terminal_line(stderr,
+			      "warning: cannot read only the new layers of image %s: %s; exporting "
+			      "the whole image",
+			      save->image, r == -ECHILD ? "its push has failed" : strerror(-r));
+	return 0;
+}
+
+int image_save_await(struct ployzctl *ctl, struct image_save *save, size_t omit,
+		     struct image_meter *meter, struct failure *failure)
+{
+	int r = 0;
+
+	if (save->whole)
+		return 0;
+	if (!save->tool.pid && omit)
+		r = try_push(ctl, save, omit, meter, failure);
+	if (r != 0)
+		return MIN2(r, 0);
+	if (!save->tool.pid)
+		r = begin_export(save, failure);
+	if (r == 0)
+		r = await_export(ctl, save, meter, failure);
+	save->whole = r == 0;
+	return r;
+}
+
 void image_save_clear(struct image_save *save)
 {
 	tool_clear(&save->tool);
 	closep(&save->file);
+	free(save->id);
 	free(save->arch);
 	strv_free(save->layers);
 }

@@ -1,5 +1,5 @@
 /* Sends an image from the engine of a workstation to a machine, without the layers that the cluster
- * has. The machines are asked while the engine prepares the archive. */
+ * has. */
 #include "lib/model/transfer/layers.h"
 #include "ployzctl/app/images/image-archive.h"
 
@@ -232,6 +232,17 @@ static int open_stream(const struct upload *upload, struct failure *failure)
 			       failure);
 }
 
+static size_t omitted_layers(const struct upload *upload)
+{
+	return upload->found ? (size_t)upload->found->count : 0;
+}
+
+static int read_image(struct upload *upload, struct failure *failure)
+{
+	return image_save_await(upload->ctl, &upload->save, omitted_layers(upload), &upload->meter,
+				failure);
+}
+
 /* Returns like channel_run(). */
 static int send_archive(struct upload *upload, struct failure *failure)
 {
@@ -245,9 +256,8 @@ static int send_archive(struct upload *upload, struct failure *failure)
 	int r = 0;
 
 	image_pack_free(upload->pack);
-	upload->pack =
-		image_pack_new(save->file, save->size, save->layers,
-			       upload->found ? (size_t)upload->found->count : 0, upload->packing);
+	upload->pack = image_pack_new(save->file, save->size, save->layers, omitted_layers(upload),
+				      upload->packing);
 	if (!image_pack_counts(upload->pack)->omitted)
 		upload->found = NULL;
 	stream = open_stream(upload, failure);
@@ -297,13 +307,16 @@ int image_send(struct ployzctl *ctl, const char *engine, char *image, const char
 	if (r == 0)
 		r = prepare(&upload, !id, failure);
 	if (r == 0)
-		r = image_save_await(ctl, &upload.save, &upload.meter, failure);
+		r = read_image(&upload, failure);
 	if (r != 0)
 		return MIN2(r, 0);
 	r = send_archive(&upload, failure);
 	while (r < 0 && failure_is_set(failure) && fall_back(&upload, failure)) {
 		terminal_line(stderr, "warning: %s; sending all of its layers", failure->message);
 		failure_clear(failure);
+		r = read_image(&upload, failure);
+		if (r < 0)
+			return r;
 		r = send_archive(&upload, failure);
 	}
 	if (r == 0)

@@ -1,4 +1,5 @@
-/* Tests which members of an image's archive are sent. */
+/* Tests which members of an image's archive are sent, and which manifest of a push is the image's.
+ */
 #include <sys/mman.h>
 #include <zstd.h>
 
@@ -81,11 +82,43 @@ static void test_row(const struct row *row, bool compress)
 	   "  is counted");
 }
 
+#define LAYER "{'mediaType':'application/vnd.oci.image.layer.v1.tar+gzip'}"
+#define IMAGE(name) "{'name':'" name "','layers':[" LAYER "]}"
+
+/* The image has one layer. */
+static const struct push {
+	const char *name, *manifests, *chosen;
+} pushes[] = {
+	{ "the only manifest", IMAGE("a"), "a" },
+	{ "none", "", NULL },
+	{ "an index is passed over", IMAGE("a") ",{'manifests':[]}", "a" },
+	{ "so is an attestation",
+	  "{'layers':[{'mediaType':'application/vnd.in-toto+json'}]}," IMAGE("a"), "a" },
+	{ "and a layer without a type", "{'layers':[{}]}," IMAGE("a"), "a" },
+	{ "and another number of layers", "{'layers':[" LAYER "," LAYER "]}," IMAGE("a"), "a" },
+	{ "a manifest may be pushed twice", IMAGE("a") "," IMAGE("a"), "a" },
+	{ "two platforms cannot be told apart", IMAGE("a") "," IMAGE("b"), NULL },
+};
+
+static void test_push(const struct push *push)
+{
+	_cleanup_free_ char *text = xasprintf("[%s]", push->manifests);
+	_cleanup_json_ json_t *manifests = NULL;
+
+	for (char *quote = text; (quote = strchr(quote, '\''));)
+		*quote = '"';
+	manifests = json_loads(text, 0, NULL);
+	is(json_string_value(json_object_get(image_choose_manifest(manifests, 1), "name")),
+	   push->chosen, push->name);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		test_row(&rows[i], false);
 		test_row(&rows[i], true);
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(pushes); i++)
+		test_push(&pushes[i]);
 	return tap_done();
 }
