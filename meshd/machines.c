@@ -141,7 +141,7 @@ static void finish_write(struct machine_change *change)
 			   region->who);
 	/* This machine's own record may have changed. */
 	records_check(change->meshd);
-	if (change->lingers)
+	if (member && change->lingers)
 		dismiss(change, on_dismissed_late);
 	else
 		confirm(change, member ? (const void *)member : region);

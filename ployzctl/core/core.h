@@ -396,7 +396,7 @@ const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapsh
 const struct member *snapshot_member(const struct snapshot *snapshot, const char *machine);
 /* Returns the ids of the members that are not removed. The caller owns the list. */
 char **snapshot_machines(const struct snapshot *snapshot);
-/* Returns the ids of the instances on these machines whose last fact says that they have finished,
+/* Returns the ids of the instances on these machines whose last fact is that they have finished,
  * without those of jobs. The caller owns the list. */
 char **snapshot_finished(const struct snapshot *snapshot, char *const *machines);
 /* The first is for writes and advice, and the second for checks; see support_judge(). */

@@ -14,7 +14,7 @@ struct endpoint {
 	int client;		  /* a pidfd of the program that waits for the push; borrowed */
 	int listener, connection; /* both begin as -1 */
 	struct sockaddr_in address;
-	struct mnl_socket *owners; /* tells whose a connection is */
+	struct mnl_socket *owners; /* finds the user of a connection */
 	uint64_t pause_usec;	   /* when the session's loop runs next, on the boot-time clock */
 	size_t start, end;	   /* of the unread bytes in `buffer` */
 	char buffer[64 << 10];

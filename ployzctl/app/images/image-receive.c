@@ -2,7 +2,7 @@
  * registry in this process, which claims to have those layers.
  *
  * An engine asks for a layer by the digest of its compressed form, and only the manifest, which
- * comes last, tells which layer that is. So the first push gets a claim for every unknown digest,
+ * comes last, states which layer that is. So the first push gets a claim for every unknown digest,
  * and a second one follows if the manifest then names a file that is needed. */
 #include <fcntl.h>
 #include <signal.h>
@@ -217,7 +217,7 @@ static int serve(struct receiver *receiver, const struct endpoint_request *reque
 /* --- the engine */
 
 /* Serves the endpoint while the engine's client runs. Returns -ECHILD if the client fails. Its
- * input is the listener, so that no other user can take the port while the client lives. */
+ * input is the listener, so that no other user can take the port while the client runs. */
 static int run_engine(struct receiver *receiver, const char *const *argv)
 {
 	_cleanup_close_ int nothing = open("/dev/null", O_WRONLY | O_CLOEXEC), process = -1;

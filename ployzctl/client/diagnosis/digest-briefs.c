@@ -190,12 +190,12 @@ struct problem_brief *digest_brief(const struct status *status, const struct pro
 	s = concern_of(status, problem);
 	if (s.head && s.head->lineage)
 		brief->branch = xstrdup(s.head->ns);
-	if (kind == PROBLEM_STANDBY_MISSING && s.volume)
+	if (kind == PROBLEM_STANDBY_MISSING && s.head && s.volume)
 		advise_standby(&s, brief);
 	else if (s.head && !problem->cause &&
 		 (kind == PROBLEM_IMAGE_SINGLE_COPY || kind == PROBLEM_DEPLOY_LEFTOVERS))
 		advise_healing(&s, brief);
-	else if (kind == PROBLEM_VOLUME_LOST && s.volume && brief->branch)
+	else if (kind == PROBLEM_VOLUME_LOST && s.head && s.volume && brief->branch)
 		advise_lost_branch(&s, brief);
 	else if (kind == PROBLEM_MACHINE_UNREACHABLE)
 		advise_machine(&s, brief);

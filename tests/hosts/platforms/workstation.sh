@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# shellcheck disable=SC2034,SC2154 # the test and its libraries set and use the variables
 # A workstation with its own engine, and a project that it builds. Source it after hosts.sh.
 
 app=$work/app

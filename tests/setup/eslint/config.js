@@ -7,6 +7,6 @@ module.exports = [
 	{ rules: { eqeqeq: 'error', 'no-shadow': 'error', 'no-var': 'error', 'prefer-const': 'error' } },
 	{ files: ['ployzctl/report/ui/page/*.js'], languageOptions: { globals: globals.browser } },
 	// These scripts also have functions that run in the browser.
-	{ files: ['tests/cluster/ui/*.mjs'], languageOptions: { globals: { ...globals.browser, ...globals.nodeBuiltin } } },
+	{ files: ['tests/cluster/{ui,story}/*.mjs'], languageOptions: { globals: { ...globals.browser, ...globals.nodeBuiltin } } },
 	{ files: ['tests/setup/eslint/config.js'], languageOptions: { sourceType: 'commonjs' } },
 ];
