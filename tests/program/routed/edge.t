@@ -110,6 +110,20 @@ used() { # used [CURL-OPTION…]: prints the machines that answer.
 	ask '/?[1-60]' "$@" | sort -u | tr -d '\n'
 }
 
+# spread COUNT [CURL-OPTION…]: like `used`, but asks on until COUNT machines have answered. The gateway passes over an
+# instance for as long as that has an open request of the load.
+spread() {
+	: >"$work/spread"
+	within 10 has_spread "$@" >&2
+	sort -u "$work/spread" | tr -d '\n'
+}
+has_spread() {
+	spread_count=$1
+	shift
+	ask '/?[1-60]' "$@" >>"$work/spread"
+	[ "$(sort -u "$work/spread" | wc -l)" -ge "$spread_count" ]
+}
+
 is_closed() {
 	! listens "$gateway" && ! listens "$secure" && ! listens "127.0.0.1:$port"
 }
@@ -261,17 +275,17 @@ like "$(ask / -i)" '^set-cookie: ployz-[0-9a-f]{8}=[0-9a-f]{16}; Path=/; HttpOnl
 like "$(ask / -i)" '^cache-control: private' 'which no shared cache may keep'
 first=$(ask / -c "$work/jar")
 cookie="Cookie: a=; b=0123456789abcdef; $(awk '/ployz-/ { print $6 "=" $7 }' "$work/jar"); c=d"
-is "$(used -H "$cookie") $(used -H 'Cookie: a=b')" "$first 234" 'which keeps only that visitor on one instance'
+is "$(used -H "$cookie") $(spread 3 -H 'Cookie: a=b')" "$first 234" 'which keeps only that visitor on one instance'
 unlike "$(ask /text -i --compressed -H "$cookie")" 'set-cookie|content-encoding|private' 'and is not sent again'
 commit_shop '"sticky":true,"compress":true'
 is "$(used -H "$cookie") $(ask /text -i --compressed | grep -c '^content-encoding')" "$first 1" 'a route can have both'
 others=$(echo 234 | tr -d "$first")
 report "$first" draining
-is "$(used -H "$cookie")" "$others" 'a draining instance loses its visitors'
+is "$(spread 2 -H "$cookie")" "$others" 'a draining instance loses its visitors'
 like "$(used -b "$work/jar")" "^[$others]\$" 'who stay on the next one'
 report "$first" ready
 label "$first" us
-is "$(used -H "$cookie") $(used)" "$first $others" 'a visitor stays on a far instance, and new ones get near ones'
+is "$(used -H "$cookie") $(spread 2)" "$first $others" 'a visitor stays on a far instance, and new ones get near ones'
 kill "$load_pid"
 wait "$load_pid"
 like "$(cat "$work/load")" '^requests [1-9].* status 0 errors 0' 'no request has failed'
