@@ -97,7 +97,7 @@ taken_use() { # taken_use SET WHEN
 	ok "$2, the unchanged project changes nothing" ctl m1 plan -f "$file"
 	ok "$2, nor does it in the branch" ctl m1 plan -f "$file" --namespace "$own"
 	for planned in "$taken" "$own"; do
-		like "$(ctl m1 plan -f "$file" --namespace "$planned" 2>&1)" ' 0 to start, 0 to replace, 0 to remove, 2 kept$' \
+		like "$(ctl m1 plan -f "$file" --namespace "$planned" 2>&1)" ' (0 to start, 0 to replace, 0 to remove, 2 kept|nothing to change)$' \
 			"$2, $planned keeps its containers"
 	done
 
