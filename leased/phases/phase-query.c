@@ -181,10 +181,23 @@ static bool observes_any(const struct rollout *r)
 	return false;
 }
 
+/* An earlier answer would not cover the last part of an observation. */
+static void ask_after_observations(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		const bool observed = is_new(c) && crashes_observe(r, c);
+
+		c->repoll |= c->observed && !observed;
+		c->observed = observed;
+	}
+}
+
 enum phase_result phase_query_poll(struct rollout *r)
 {
 	bool all = true, due = true;
 
+	ask_after_observations(r);
 	for (size_t i = 0; i < r->n_participants; i++) {
 		struct participant *p = r->participants[i];
 		enum phase_result result;

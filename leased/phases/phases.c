@@ -259,6 +259,14 @@ static void on_copy_progress(struct rollout *r, const struct progress *p)
 				r->moves[i]->sides[side].repoll = true;
 }
 
+/* The watch is timed from the first answer that has the running process. */
+static bool begins_watch(const struct rollout *r, const struct candidate *c,
+			 const struct progress *p)
+{
+	return p->kind == PROGRESS_SLOT && p->state == PROGRESS_STARTING && c->started && !c->ran &&
+	       streq(p->instance, c->instance) && crashes_watch_start(r, c);
+}
+
 void rollout_on_progress(struct rollout *r, const struct progress *p)
 {
 	bool slot = p->kind == PROGRESS_SLOT && p->instance && !is_in_progress(p->state);
@@ -271,6 +279,10 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		if ((pull && streq(p->machine, c->slot->machine)) ||
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
+		if (begins_watch(r, c, p)) {
+			c->repoll = true;
+			r->ops->schedule(r);
+		}
 		if (p->kind == PROGRESS_SLOT && streq(p->instance, c->instance))
 			c->reported_ready = p->state == PROGRESS_READY;
 		if (p->kind == PROGRESS_SLOT)

@@ -230,7 +230,7 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 }
 
 /* The readiness of such a worker shows only that its program is still being loaded. */
-static bool is_unprobed_release(const struct rollout *r, const struct candidate *c)
+bool crashes_watch_start(const struct rollout *r, const struct candidate *c)
 {
 	struct ready ready;
 
@@ -244,7 +244,7 @@ bool crashes_observe(const struct rollout *r, const struct candidate *c)
 {
 	const struct crashes *crashes = &c->crashes;
 
-	if (r->now_usec - c->ran_usec < UNPROBED_USEC && is_unprobed_release(r, c) &&
+	if (r->now_usec - c->ran_usec < UNPROBED_USEC && crashes_watch_start(r, c) &&
 	    !ordering_is_paused(r))
 		return true;
 	/* The delay before a restart doubles, so the period can double too. */

@@ -106,6 +106,8 @@ bool ordering_blocks(struct rollout *rollout, const struct candidate *candidate)
  * PHASE_FAILED if the candidate is given up, and otherwise PHASE_DONE. */
 enum phase_result crashes_take(struct rollout *rollout, struct candidate *candidate,
 			       const struct agent_instance *answer);
+/* Whether the candidate is watched for some seconds from its start, because it has no probe. */
+bool crashes_watch_start(const struct rollout *rollout, const struct candidate *candidate);
 /* Whether the candidate has to run for longer, although it may be ready. */
 bool crashes_observe(const struct rollout *rollout, const struct candidate *candidate);
 /* Whether a failure of the candidate may be due to another service, or to a start that it has

@@ -248,6 +248,7 @@ struct candidate {
 	struct draining *draining;
 	uint64_t ran_usec;	     /* when `ran` was set */
 	uint64_t deadline_usec;	     /* set if it waits for a job; see ordering_find_job() */
+	bool observed;		     /* crashes_observe() at the last poll of PHASE_QUERY */
 	bool awaits_engine;	     /* that wait has been reported */
 	bool overdue;		     /* its wait for a job has been reported */
 	bool finished, old_finished; /* the process of the new, or of the old, instance */

@@ -255,6 +255,13 @@ static int await_exit(int process)
 	return r ? 0 : -ETIMEDOUT;
 }
 
+int program_watch(pid_t pid)
+{
+	const int process = (int)syscall(SYS_pidfd_open, pid, 0);
+
+	return process < 0 ? -errno : process;
+}
+
 int program_output(const char *program, const char *option, char *text, size_t size)
 {
 	_cleanup_close_ int output = memfd_create("version", MFD_CLOEXEC), process = -1;
@@ -266,8 +273,8 @@ int program_output(const char *program, const char *option, char *text, size_t s
 
 	if (r < 0)
 		return r;
-	process = (int)syscall(SYS_pidfd_open, pid, 0);
-	r = process < 0 ? -errno : await_exit(process);
+	process = program_watch(pid);
+	r = process < 0 ? process : await_exit(process);
 	if (r < 0)
 		kill(pid, SIGKILL);
 	waitpid(pid, &status, 0);

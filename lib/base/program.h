@@ -63,6 +63,9 @@ int program_replace(const struct program_options *options);
 /* A `report` function that prints the reason to standard error. */
 void program_report(const char *name, int error);
 
+/* Returns a descriptor that becomes readable when the process has ended, or a negative errno. */
+int program_watch(pid_t pid);
+
 /* Runs `program option` for at most 5 s, and stores the beginning of its output in the zeroed
  * `text`. Returns the wait status or a negative errno. */
 int program_output(const char *program, const char *option, char *text, size_t size);

@@ -3,9 +3,9 @@
 #include <dirent.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/dev/dev.h"
 
 #define KILLED_MS 1000 /* time allowed for a killed process to close its files */
@@ -27,10 +27,10 @@ static pid_t read_pid(const char *path)
 
 static bool ends_within(pid_t pid, int ms)
 {
-	_cleanup_close_ int fd = (int)syscall(SYS_pidfd_open, pid, 0);
+	_cleanup_close_ int fd = program_watch(pid);
 	struct pollfd process = { .fd = fd, .events = POLLIN };
 
-	return fd < 0 ? errno == ESRCH : poll(&process, 1, ms) > 0;
+	return fd < 0 ? fd == -ESRCH : poll(&process, 1, ms) > 0;
 }
 
 void dev_previous_await(const char *lock)

@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sodium.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "lib/base/program.h"
@@ -235,8 +234,8 @@ static int run_engine(struct receiver *receiver, const char *const *argv)
 
 	if (r < 0)
 		return r;
-	receiver->endpoint.client = process = (int)syscall(SYS_pidfd_open, pid, 0);
-	r = process < 0 ? -errno : 0;
+	receiver->endpoint.client = process = program_watch(pid);
+	r = MIN2(process, 0);
 	while (r == 0 && (r = endpoint_next(&receiver->endpoint, &request)) == 0)
 		r = serve(receiver, &request);
 	if (r != -ESRCH)

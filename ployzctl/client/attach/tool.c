@@ -2,7 +2,6 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <poll.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "lib/base/program.h"
@@ -25,7 +24,7 @@ static int spawn(const char *const *argv, char *const *environment, const int fd
 /* For a tool that prints nothing. If this wait fails, the caller waits without the status line. */
 static void wait_with_status(pid_t pid)
 {
-	_cleanup_close_ int process = (int)syscall(SYS_pidfd_open, pid, 0);
+	_cleanup_close_ int process = program_watch(pid);
 
 	while (process >= 0 && terminal_poll(&(struct pollfd){ process, POLLIN, 0 }, 1, -1) == 0)
 		continue;

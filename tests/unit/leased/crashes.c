@@ -93,13 +93,22 @@ static const struct script_row rows[] = {
 	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },
 	  LOCKED LATER(3) READY_AFTER(1, 1) LATER(5) QUERIED(1, 1)
 	  "= query\n"
-	  LATER(3) QUERIED(1, 1)
+	  LATER(3) QUERIED(1, 1) QUERIED(1, 1)
 	  "= commit" },
-	{ "a worker without a probe is watched for 5 s",
+	{ "a worker without a probe is watched for 5 s, and then asked again",
 	  { .manifest = SHOP("\"web\":{\"image\":\"w:2\"" READY(",\"fail_fast\":true") "}"), .head = HEAD, .plan = PLAN(OVERLAP) },
 	  LOCKED READY_AFTER(0, -1) LATER(4) QUERIED(0, -1)
 	  "= query\n"
 	  LATER(1) QUERIED(0, -1)
+	  "= query\n"
+	  QUERIED(0, -1)
+	  "= commit" },
+	{ "the event of its start begins the watch",
+	  { .manifest = SHOP("\"web\":{\"image\":\"w:2\"" READY(",\"fail_fast\":true") "}"), .head = HEAD, .plan = PLAN(OVERLAP) },
+	  LOCKED "< m1 start " STATE("shop.web.0.d2", "created") "\n"
+	  "progress shop.web.0.d2 starting\n"
+	  "< m1 start " ANSWER("starting", "\"restarts\":0") "\n"
+	  LATER(4) READY_AFTER(0, -1) QUERIED(0, -1) LATER(1) QUERIED(0, -1)
 	  "= commit" },
 	{ "an exit with 0 is no crash",
 	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },
@@ -122,7 +131,7 @@ static const struct script_row rows[] = {
 	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },
 	  LOCKED LATER(3) READY_AFTER(1, 1)
 	  "! m1 probe ENGINE\n"
-	  LATER(8) QUERIED(1, 1)
+	  LATER(8) QUERIED(1, 1) QUERIED(1, 1)
 	  "= commit" },
 	{ "a first deploy may crash until its deadline",
 	  { .manifest = SHOP(SERVICE("web", "")), .plan = PLAN(ROW("web", "0", "start", "m1", "")) },
