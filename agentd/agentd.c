@@ -1,5 +1,6 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
+#include "agentd/image/bases.h"
 #include "agentd/deploy/takeover.h"
 #include "agentd/watch/disks.h"
 #include "agentd/output/kept.h"
@@ -449,6 +450,7 @@ void agentd_free(struct agentd *agentd)
 	images_free(agentd->images);
 	old_images_free(agentd->old_images);
 	image_ids_clear(&agentd->image_ids);
+	bases_forget(agentd);
 	disk_watch_free(agentd->disk_watch);
 	machine_usage_free(agentd->memory_watch.usage);
 	transfer_teardown(agentd);

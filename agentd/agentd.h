@@ -152,6 +152,7 @@ struct agentd {
 	bool (*uses_image)(const struct images *images, const struct stored_image *image);
 	struct old_images *old_images;
 	struct image_ids image_ids;
+	struct map known_layers; /* see bases.c */
 	struct tickets *tickets;
 	struct exports *exports;
 	struct transfers transfers;

@@ -336,7 +336,9 @@ static bool check_engine_room(const struct load *load)
 static void end_input(struct load *load)
 {
 	const struct client *client = load->client;
-	const struct bases_filter filter = { client->ns, load->base, ENGINE_USEC };
+	const struct bases_filter filter = { .ns = client->ns,
+					     .id = load->base,
+					     .usec = ENGINE_USEC };
 
 	load->received = true;
 	if (!check_engine_room(load))

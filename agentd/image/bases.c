@@ -1,12 +1,17 @@
-/* Lists the engine's images with their layers, newest first. */
+/* Lists the engine's images with their layers: the preferred ones first, and otherwise the newest.
+ *
+ * The layers of an id never change, so `known_layers` keeps them for as long as the engine lists
+ * the image. */
 #include "agentd/image/bases.h"
 
 #include "agentd/agentd.h"
+#include "agentd/image/oci.h"
 #include "lib/model/transfer/layers.h"
 
 #define SEARCH_USEC (2 * 1000000ULL) /* an operator waits for the answer */
 
 struct bases {
+	struct agentd *agentd;
 	struct engine *engine;
 	struct bases_filter filter;
 	uint64_t end_usec; /* boot-time clock */
@@ -17,6 +22,33 @@ struct bases {
 	struct base *items;
 	size_t count, inspected;
 };
+
+static void free_layers(void *layers)
+{
+	strv_free(layers);
+}
+
+void bases_forget(struct agentd *agentd)
+{
+	map_clear(&agentd->known_layers, free_layers);
+}
+
+/* Forgets the layers of the images that the engine's list lacks. */
+static void keep_listed(struct agentd *agentd, const json_t *images)
+{
+	struct map kept = MAP_INIT;
+
+	for (size_t i = 0; i < json_array_size(images); i++) {
+		const char *id =
+			json_string_value(json_object_get(json_array_get(images, i), "Id"));
+		char **layers = id ? map_remove(&agentd->known_layers, id) : NULL;
+
+		if (layers)
+			map_put(&kept, id, layers);
+	}
+	bases_forget(agentd);
+	agentd->known_layers = kept;
+}
 
 static void inspect_next(struct bases *bases);
 
@@ -30,16 +62,20 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		if (json_is_string(json_array_get(layers, i)))
 			strv_push(&base->layers,
 				  xstrdup(json_string_value(json_array_get(layers, i))));
+	if (base->layers)
+		strv_free(map_put(&bases->agentd->known_layers, base->id, strv_copy(base->layers)));
 	inspect_next(bases);
 }
 
 static void inspect_next(struct bases *bases)
 {
+	const size_t limit = MIN2(bases->count, (size_t)COPY_IMAGES_MAX);
 	_cleanup_free_ char *path = NULL;
 
 	bases->request = NULL;
-	if (bases->inspected == MIN2(bases->count, (size_t)COPY_IMAGES_MAX) ||
-	    boot_now_usec() > bases->end_usec) {
+	while (bases->inspected < limit && bases->items[bases->inspected].layers)
+		bases->inspected++;
+	if (bases->inspected == limit || boot_now_usec() > bases->end_usec) {
 		bases->done(bases->userdata);
 		return;
 	}
@@ -59,10 +95,12 @@ static bool is_of_namespace(const struct bases *bases, const char *id, const jso
 	return strv_contains(bases->used, id) || strv_contains(bases->used, id + strlen("sha256:"));
 }
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_bases(const void *a, const void *b)
 {
 	const struct base *x = a, *y = b;
 
+	if (x->is_preferred != y->is_preferred)
+		return x->is_preferred ? -1 : 1;
 	return (x->built_s < y->built_s) - (x->built_s > y->built_s);
 }
 
@@ -70,7 +108,12 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 {
 	struct bases *bases = userdata;
 	const struct bases_filter *filter = &bases->filter;
+	struct agentd *agentd = bases->agentd;
+	_cleanup_(strv_freep) char **preferred = NULL;
 
+	if (filter->for_upload && bases->engine->containerd)
+		preferred = uploaded_ids(agentd->config->daemon.state);
+	keep_listed(agentd, answer->json);
 	for (size_t i = 0; i < json_array_size(answer->json); i++) {
 		const json_t *image = json_array_get(answer->json, i);
 		const char *id = json_string_value(json_object_get(image, "Id"));
@@ -82,10 +125,12 @@ static void on_images(const struct engine_answer *answer, void *userdata)
 		*array_add(bases->items, bases->count) = (struct base){
 			.id = xstrdup(id),
 			.built_s = json_integer_value(json_object_get(image, "Created")),
+			.is_preferred = strv_contains(preferred, id),
+			.layers = strv_copy(map_get(&agentd->known_layers, id)),
 		};
 	}
 	if (bases->count)
-		qsort(bases->items, bases->count, sizeof(*bases->items), compare_newest_first);
+		qsort(bases->items, bases->count, sizeof(*bases->items), compare_bases);
 	bases->end_usec = boot_now_usec() + filter->usec;
 	inspect_next(bases);
 }
@@ -94,6 +139,14 @@ static void ask_images(struct bases *bases)
 {
 	engine_ask(bases->engine, "GET", "/images/json", NULL, ENGINE_USEC, on_images, bases,
 		   &bases->request);
+}
+
+/* containerd's store is slow to list its images. */
+static void inspect_only(struct bases *bases, const char *id)
+{
+	*array_add(bases->items, bases->count) = (struct base){ .id = xstrdup(id) };
+	bases->end_usec = UINT64_MAX;
+	inspect_next(bases);
 }
 
 static void on_containers(const struct engine_answer *answer, void *userdata)
@@ -117,12 +170,16 @@ struct bases *bases_new(struct agentd *agentd, const struct bases_filter *filter
 {
 	struct bases *bases = xmalloc(sizeof(*bases));
 
-	*bases = (struct bases){
-		.engine = agentd->engine, .filter = *filter, .done = done, .userdata = userdata
-	};
+	*bases = (struct bases){ .agentd = agentd,
+				 .engine = agentd->engine,
+				 .filter = *filter,
+				 .done = done,
+				 .userdata = userdata };
 	if (filter->ns)
 		engine_ask(bases->engine, "GET", "/containers/json?all=1", NULL, ENGINE_USEC,
 			   on_containers, bases, &bases->request);
+	else if (filter->id && layers_digest_valid(filter->id))
+		inspect_only(bases, filter->id);
 	else
 		ask_images(bases);
 	return bases;
@@ -194,7 +251,7 @@ static void answer_query(void *userdata)
 void bases_serve(struct bus_call *call, void *request, void *userdata)
 {
 	struct query *query = xcalloc(1, sizeof(*query));
-	struct bases_filter filter = { .usec = SEARCH_USEC };
+	struct bases_filter filter = { .usec = SEARCH_USEC, .for_upload = true };
 
 	if (bus_call_subject(call) == SUBJECT_IMAGE_OWN_LAYERS) {
 		const struct own_layers_query *own = request;

@@ -21,5 +21,7 @@ char *oci_add_root(struct strbuf *archive, json_t *json);
 void uploaded_remember(const char *state, const char *id, const json_t *manifest);
 /* Returns the manifest with this digest (a new reference), or NULL. */
 json_t *uploaded_find(const char *state, const char *id);
+/* Returns the digests of all of them. The caller frees the list. */
+char **uploaded_ids(const char *state);
 
 #endif

@@ -7,9 +7,16 @@
 #define UPLOADED_PATH "%s/uploaded"
 #define UPLOADED_MAX_BYTES ((size_t)256 << 10)
 
+static char *digest_of(const char *text)
+{
+	_cleanup_free_ char *hex = hash_hex(text, strlen(text));
+
+	return xasprintf("sha256:%s", hex);
+}
+
 static bool has_digest(const char *text, const char *digest)
 {
-	_cleanup_free_ char *hex = hash_hex(text, strlen(text)), *own = xasprintf("sha256:%s", hex);
+	_cleanup_free_ char *own = digest_of(text);
 
 	return streq(own, digest);
 }
@@ -52,4 +59,15 @@ json_t *uploaded_find(const char *state, const char *id)
 		if (has_digest(*line, id))
 			return json_bounded(*line, strlen(*line), 0, NULL);
 	return NULL;
+}
+
+char **uploaded_ids(const char *state)
+{
+	_cleanup_free_ char *path = xasprintf(UPLOADED_PATH, state);
+	_cleanup_(strv_freep) char **lines = read_lines(path);
+	char **ids = NULL;
+
+	for (char **line = lines; line && *line; line++)
+		strv_push(&ids, digest_of(*line));
+	return ids;
 }

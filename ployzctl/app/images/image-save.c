@@ -12,8 +12,9 @@
 #define MEMORY_MAX_BYTES ((int64_t)256 << 20) /* a larger image goes to the disk */
 #define PIPE_BYTES (1 << 20)
 #define WAIT_MS 50
-/* The export of a smaller image takes less time than the commands of a push. */
-#define PUSH_MIN_BYTES ((int64_t)32 << 20)
+/* The export of a smaller image takes less time than the commands of a push. containerd's store
+ * states the compressed size. */
+#define PUSH_MIN_BYTES ((int64_t)16 << 20)
 #define DESCRIPTION \
 	"--format={{.Size}} arch={{.Architecture}} {{.ID}}{{range .RootFS.Layers}} {{.}}{{end}}"
 

@@ -6,19 +6,25 @@
 #include "ployzctl/client/attach/attach.h"
 
 #include <fcntl.h>
-#include <sys/mman.h>
 
-#define OUTPUT_MAX ((size_t)1 << 20) /* bytes */
 #define BUILDKIT "DOCKER_BUILDKIT"
 #define NEXT_BUILDX                                                                           \
 	"install Docker 23 or newer with the package docker-buildx (docker-buildx-plugin in " \
 	"Docker's own repository)"
 
-void builder_clear(struct builder *builder)
+#define ARGUMENTS(...) ((const char *const[]){ __VA_ARGS__, NULL })
+#define ASK_VERSION(builder) ARGUMENTS((builder)->engine, "version")
+#define ASK_BRIDGE(builder) ARGUMENTS((builder)->engine, "network", "inspect", "bridge")
+#define ASK_OPTIONS(builder) ARGUMENTS((builder)->engine, "build", "--help")
+#define ASK_IMAGE(builder, image) ARGUMENTS((builder)->engine, "image", "inspect", image)
+
+void builder_free(struct builder *builder)
 {
+	if (!builder)
+		return;
+	queries_clear(&builder->queries);
 	strv_free(builder->environment);
-	for (size_t i = 0; i < builder->n_modes; i++)
-		free(builder->modes[i].help);
+	free(builder);
 }
 
 bool builder_succeeds(const struct builder *builder, const char *const *argv)
@@ -28,32 +34,19 @@ bool builder_succeeds(const struct builder *builder, const char *const *argv)
 	return tool_run(argv, builder->environment, (int[]){ null, null, null }) == 0;
 }
 
-char *builder_output(char *const *environment, const char *const *argv)
+void builder_seek_image(struct builder *builder, const char *image)
 {
-	_cleanup_close_ int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-	_cleanup_close_ int output = memfd_create("output", MFD_CLOEXEC);
-	char *text = NULL;
-
-	if (output < 0 || tool_run(argv, environment, (int[]){ null, output, null }) != 0 ||
-	    lseek(output, 0, SEEK_SET) < 0 || fd_read(output, OUTPUT_MAX, &text, NULL) < 0)
-		return NULL;
-	return text;
+	queries_begin(&builder->queries, NULL, ASK_IMAGE(builder, image));
 }
 
-/* `setting` may be NULL. */
-static char *output_of(const struct builder *builder, const char *setting, const char *const *argv)
+bool builder_has_image(struct builder *builder, const char *image)
 {
-	_cleanup_(strv_freep) char **environment = strv_copy(builder->environment);
-
-	if (setting)
-		strv_push(&environment, xstrdup(setting));
-	return builder_output(environment, argv);
+	return queries_output(&builder->queries, NULL, ASK_IMAGE(builder, image)) != NULL;
 }
 
 static bool add_mode(struct builder *builder, const char *setting)
 {
-	char *help = output_of(builder, setting,
-			       (const char *[]){ builder->engine, "build", "--help", NULL });
+	const char *help = queries_output(&builder->queries, setting, ASK_OPTIONS(builder));
 
 	if (help)
 		builder->modes[builder->n_modes++] = (struct builder_mode){ setting, help };
@@ -61,45 +54,58 @@ static bool add_mode(struct builder *builder, const char *setting)
 }
 
 /* Docker's client may use Podman's socket, which has no BuildKit. */
-static void find_modes(struct builder *builder, const char *version, bool classic)
+static void find_modes(struct builder *builder, const char *version)
 {
 	if (streq(builder->engine, "podman")) {
 		add_mode(builder, NULL);
 		return;
 	}
-	builder->lacks_bridge = !builder_succeeds(
-		builder, (const char *[]){ builder->engine, "network", "inspect", "bridge", NULL });
-	if (!classic && !strstr(version, "Podman"))
+	builder->lacks_bridge = !queries_output(&builder->queries, NULL, ASK_BRIDGE(builder));
+	if (!builder->is_classic && !strstr(version, "Podman"))
 		builder->lacks_buildkit = !add_mode(builder, BUILDKIT "=1");
 	add_mode(builder, builder->lacks_buildkit ? NULL : BUILDKIT "=0");
 }
 
 /* `ployzctl dev` may have started the only engine of this host. */
-int builder_open(struct builder *builder, const struct ployzctl *ctl)
+struct builder *builder_new(const struct ployzctl *ctl)
 {
-	static const char *const engines[] = { "docker", "podman" };
+	struct builder *builder = xcalloc(1, sizeof(*builder));
 	const char *logs = ctl->context.logs;
-	const bool classic = boolean_parse(getenv(BUILDKIT)) == 0;
 	_cleanup_free_ char *socket = logs ? xasprintf("%s/../run/docker.sock", logs) : NULL;
 
+	builder->engine = "docker";
+	builder->is_classic = boolean_parse(getenv(BUILDKIT)) == 0;
 	unsetenv(BUILDKIT);
 	builder->environment = strv_copy(environ);
 	/* An attestation has the time of the build, and so would change the id. */
 	strv_push(&builder->environment, xstrdup("BUILDX_NO_DEFAULT_ATTESTATIONS=1"));
 	if (socket && !getenv("DOCKER_HOST") && access(socket, W_OK) == 0 &&
-	    !builder_succeeds(builder, (const char *[]){ "docker", "version", NULL })) {
+	    !builder_succeeds(builder, ASK_VERSION(builder))) {
 		char *setting = xasprintf("DOCKER_HOST=unix://%s", socket);
 
 		setenv("DOCKER_HOST", strchr(setting, '=') + 1, true);
 		strv_push(&builder->environment, setting);
 	}
+	builder->queries.environment = builder->environment;
+	if (!builder->is_classic)
+		queries_begin(&builder->queries, BUILDKIT "=1", ASK_OPTIONS(builder));
+	queries_begin(&builder->queries, BUILDKIT "=0", ASK_OPTIONS(builder));
+	queries_begin(&builder->queries, NULL, ASK_VERSION(builder));
+	queries_begin(&builder->queries, NULL, ASK_BRIDGE(builder));
+	return builder;
+}
+
+int builder_open(struct builder *builder)
+{
+	static const char *const engines[] = { "docker", "podman" };
+
 	for (size_t i = 0; !builder->n_modes && i < ARRAY_SIZE(engines); i++) {
-		_cleanup_free_ char *version =
-			output_of(builder, NULL, (const char *[]){ engines[i], "version", NULL });
+		const char *version = NULL;
 
 		builder->engine = engines[i];
+		version = queries_output(&builder->queries, NULL, ASK_VERSION(builder));
 		if (version)
-			find_modes(builder, version, classic);
+			find_modes(builder, version);
 	}
 	if (builder->n_modes)
 		return 0;

@@ -13,9 +13,9 @@
 
 struct building {
 	const struct project *project;
-	struct builder builder;
-	const char *platform; /* that of the session's machine, or NULL if it is this host's */
-	struct map images;    /* result of build_key() → the name of its image (borrowed) */
+	struct builder *builder; /* borrowed */
+	const char *platform;	 /* that of the session's machine, or NULL if it is this host's */
+	struct map images;	 /* result of build_key() → the name of its image (borrowed) */
 	char **published, **unpublished; /* the names for which a registry was asked */
 	char **sent;
 	char **visited; /* names of services */
@@ -24,7 +24,6 @@ struct building {
 
 static void building_clear(struct building *building)
 {
-	builder_clear(&building->builder);
 	map_clear_borrowed(&building->images);
 	strv_free(building->published);
 	strv_free(building->unpublished);
@@ -209,7 +208,7 @@ static char **command_of(const struct building *b, const struct node *build,
 	const struct compose *c = &b->project->compose;
 	const char *context = compose_text(build, "context"),
 		   *file = compose_text(build, "dockerfile");
-	char **argv = strv_copy((char *[]){ (char *)b->builder.engine, "build", NULL });
+	char **argv = strv_copy((char *[]){ (char *)b->builder->engine, "build", NULL });
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		add_option(&argv, options[i][1], compose_text(build, options[i][0]));
@@ -226,13 +225,13 @@ static char **command_of(const struct building *b, const struct node *build,
 			add_argument(&argv, environment, arg);
 	NODE_EACH (secret, node_get(build, "secrets"))
 		add_secret(&argv, environment, secret);
-	if (b->builder.lacks_bridge && !compose_at(build, "network"))
+	if (b->builder->lacks_bridge && !compose_at(build, "network"))
 		add_option(&argv, "network", "host");
 	add_option(&argv, "no-cache", compose_is(build, "no_cache") ? "true" : NULL);
 	add_option(&argv, "pull", compose_is(build, "pull") ? "true" : NULL);
 	add_option(&argv, "platform", compose_text(build, "platform") ?: b->platform);
 	/* Podman's own format has no HEALTHCHECK. */
-	add_option(&argv, "format", streq(b->builder.engine, "podman") ? "docker" : NULL);
+	add_option(&argv, "format", streq(b->builder->engine, "podman") ? "docker" : NULL);
 	add_option(&argv, "file",
 		   compose_at(build, "dockerfile_inline") ? "-"
 		   : file && *context == '/'		  ? compose_path(c, context, file)
@@ -291,8 +290,8 @@ static bool is_published(struct building *b, const struct node *build)
 		return false;
 	if (strv_contains(b->published, image))
 		return true;
-	if (!builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "manifest",
-							     "inspect", image, NULL })) {
+	if (!builder_succeeds(b->builder, (const char *[]){ b->builder->engine, "manifest",
+							    "inspect", image, NULL })) {
 		terminal_line(stderr, "service %s: the registry does not provide %s", build->key,
 			      image);
 		strv_push(&b->unpublished, xstrdup(image));
@@ -312,12 +311,12 @@ static int add_tag(const struct building *b, const struct node *build, const cha
 {
 	const char *tag = compose_text(build, "tag") ?: "";
 
-	if (!*tag || builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "tag", "--",
-								     name, tag, NULL }))
+	if (!*tag || builder_succeeds(b->builder, (const char *[]){ b->builder->engine, "tag", "--",
+								    name, tag, NULL }))
 		return 0;
 	return session_refuse(FAILURE_INVALID, "write `image` as NAME:TAG, or remove it",
 			      "cannot name the image of service %s '%s': `%s tag` has failed",
-			      build->key, tag, b->builder.engine);
+			      build->key, tag, b->builder->engine);
 }
 
 /* Names the image `draft` after its id, and after `sources` unless that is NULL. */
@@ -327,7 +326,7 @@ static int name_draft(const struct building *b, const struct node *build, const 
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *id = NULL;
 	char *name = NULL;
-	int r = image_find_in(b->builder.engine, draft, &id, &failure);
+	int r = image_find_in(b->builder->engine, draft, &id, &failure);
 
 	if (r < 0)
 		return session_report(&failure);
@@ -342,14 +341,14 @@ static int name_draft(const struct building *b, const struct node *build, const 
 		name = compose_print(&b->project->compose, "%s", hashed);
 	}
 	if (!id ||
-	    !builder_succeeds(&b->builder,
-			      (const char *[]){ b->builder.engine, "tag", draft, name, NULL }) ||
-	    !builder_succeeds(&b->builder,
-			      (const char *[]){ b->builder.engine, "rmi", draft, NULL }))
+	    !builder_succeeds(b->builder,
+			      (const char *[]){ b->builder->engine, "tag", draft, name, NULL }) ||
+	    !builder_succeeds(b->builder,
+			      (const char *[]){ b->builder->engine, "rmi", draft, NULL }))
 		return session_refuse(FAILURE_FAILED,
 				      "use a builder that loads its result into the engine",
 				      "cannot name image %s: %s does not have it after the build",
-				      draft, b->builder.engine);
+				      draft, b->builder->engine);
 	*ret = name;
 	return 0;
 }
@@ -364,8 +363,8 @@ static const char *name_for(const struct building *b, const struct service *serv
 
 	if (committed && !streq(committed, image) && str_starts(committed, own) &&
 	    streq(strchr(committed, ':'), strchr(image, ':')) &&
-	    builder_succeeds(&b->builder,
-			     (const char *[]){ b->builder.engine, "tag", image, committed, NULL }))
+	    builder_succeeds(b->builder,
+			     (const char *[]){ b->builder->engine, "tag", image, committed, NULL }))
 		return committed;
 	return image;
 }
@@ -379,7 +378,7 @@ static int deliver(struct building *b, struct service *service, const char *imag
 	if (strv_contains(b->sent, service->image))
 		return 0;
 	strv_push(&b->sent, xstrdup(service->image));
-	r = image_send(b->project->ctl, b->builder.engine, service->image, NULL, &failure);
+	r = image_send(b->project->ctl, b->builder->engine, service->image, NULL, &failure);
 	return r < 0 ? await_report(b->project->ctl, &failure) : r;
 }
 
@@ -389,7 +388,7 @@ static bool run_build(const struct building *b, const struct builder_mode *mode,
 		      const char *draft, bool *caches)
 {
 	const char *text = compose_text(build, "dockerfile_inline") ?: "";
-	_cleanup_(strv_freep) char **environment = strv_copy(b->builder.environment);
+	_cleanup_(strv_freep) char **environment = strv_copy(b->builder->environment);
 	_cleanup_(strv_freep) char **argv = command_of(b, build, contexts, &environment);
 	_cleanup_close_ int input = memfd_create("Dockerfile", MFD_CLOEXEC);
 
@@ -408,7 +407,7 @@ static bool run_build(const struct building *b, const struct builder_mode *mode,
 static int build_image(const struct building *b, const struct node *build, const char *sources,
 		       const char **ret)
 {
-	const struct builder_mode *mode = builder_choose(&b->builder, build);
+	const struct builder_mode *mode = builder_choose(b->builder, build);
 	_cleanup_free_ char *nonce = id_new();
 	_cleanup_free_ char *draft =
 		xasprintf(IMAGE_BUILT "%s/%s:new-%s", b->project->manifest->ns, build->key, nonce);
@@ -426,7 +425,7 @@ static int build_image(const struct building *b, const struct node *build, const
 			code = build_contexts_add(&contexts, build, node_text(item));
 	if (code)
 		return code;
-	terminal_line(stderr, "building service %s with %s", build->key, b->builder.engine);
+	terminal_line(stderr, "building service %s with %s", build->key, b->builder->engine);
 	built = run_build(b, mode, build, &contexts, draft, &caches);
 	/* Which kinds of cache a builder supports shows only when it uses them. */
 	if (!built && caches) {
@@ -435,9 +434,9 @@ static int build_image(const struct building *b, const struct node *build, const
 	}
 	if (!built)
 		return session_refuse(
-			FAILURE_FAILED, builder_hint(&b->builder),
+			FAILURE_FAILED, builder_hint(b->builder),
 			"cannot build service %s (%s:%d): %s has failed, so nothing was deployed",
-			build->key, build->file, build->line, b->builder.engine);
+			build->key, build->file, build->line, b->builder->engine);
 	return name_draft(b, build, draft, sources, ret);
 }
 
@@ -459,6 +458,12 @@ static char *build_key(const struct node *build)
  * Without its cache, a builder makes a new image of the same sources. That matters only for a
  * service that has to stop before its replacement starts, such as a database. */
 
+static bool stops_first(const struct project *project, const struct service *service)
+{
+	return !service->once && !service->schedule &&
+	       service_update(project->manifest, service, NULL) == UPDATE_STOP_FIRST;
+}
+
 /* Whether such a service runs the build with this key. */
 static bool interrupts(const struct project *project, const char *key)
 {
@@ -467,8 +472,7 @@ static bool interrupts(const struct project *project, const char *key)
 		const struct node *build = build_of(project, service);
 		_cleanup_(secret_text_freep) char *other = build ? build_key(build) : NULL;
 
-		if (streq(key, other) && !service->once && !service->schedule &&
-		    service_update(project->manifest, service, NULL) == UPDATE_STOP_FIRST)
+		if (streq(key, other) && stops_first(project, service))
 			return true;
 	}
 	return false;
@@ -503,9 +507,7 @@ static bool keep_image(const struct building *b, struct service *service, const 
 	    compose_at(build, "no_cache_filter") ||
 	    streq(compose_text(build, "pull_policy"), "build"))
 		return false;
-	if (!sources ||
-	    builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "image", "inspect",
-							    image, NULL }) ||
+	if (!sources || builder_has_image(b->builder, image) ||
 	    !build_args_match(build, sources, image) ||
 	    !is_on_its_machine(b->project, service->name, image))
 		return false;
@@ -573,15 +575,31 @@ static int visit(struct building *b, const char *name)
 	return 0;
 }
 
-int builds_run(const struct project *project, bool always)
+void builds_begin(struct project *project)
+{
+	if (project->builder || !node_item(project->compose.builds, 0))
+		return;
+	project->builder = builder_new(project->ctl);
+	for (size_t i = 0; i < project->manifest->n_services; i++) {
+		const struct service *service = &project->manifest->services[i];
+		const char *image = committed_image(project, service->name);
+
+		if (image && stops_first(project, service))
+			builder_seek_image(project->builder, image);
+	}
+}
+
+int builds_run(struct project *project, bool always)
 {
 	_cleanup_(building_clear) struct building b = { .project = project,
 							.images = MAP_INIT,
 							.always = always };
-	int code = node_item(project->compose.builds, 0)
-			   ? builder_open(&b.builder, project->ctl) ?: find_platform(&b)
-			   : 0;
+	int code = 0;
 
+	builds_begin(project);
+	b.builder = project->builder;
+	if (b.builder)
+		code = builder_open(b.builder) ?: find_platform(&b);
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++)
 		code = visit(&b, project->manifest->services[i].name);
 	return code;

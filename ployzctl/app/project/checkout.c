@@ -4,10 +4,10 @@
 #define SUBJECT_BYTES 200
 
 /* The options keep Git from writing to the checkout, and from starting its monitor. */
-#define GIT(directory, ...)                                                                \
-	builder_output(environ, (const char *[]){ "git", "--no-optional-locks", "-c",      \
-						  "core.fsmonitor=false", "-C", directory, \
-						  __VA_ARGS__, NULL })
+#define GIT(directory, ...)                                                                       \
+	queries_run(environ,                                                                      \
+		    (const char *[]){ "git", "--no-optional-locks", "-c", "core.fsmonitor=false", \
+				      "-C", directory, __VA_ARGS__, NULL })
 
 /* A directory without a tracked file, such as an ignored one, is no part of the commit. */
 static bool is_tracked(const char *directory)

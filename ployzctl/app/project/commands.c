@@ -474,6 +474,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 
 	if (!code)
 		code = watch_init(&watch, options->watch, options->rollback);
+	project.builds = !build_obstacle(options) && !ctl->options.dry_run;
 	if (!code)
 		code = read_project(&project, options);
 	if (!code)

@@ -8,6 +8,7 @@
 
 void project_clear(struct project *project)
 {
+	builder_free(project->builder);
 	free(project->digest);
 	rehearsing_clear(&project->rehearsal);
 	takeover_clear(&project->takeover);
@@ -394,6 +395,8 @@ static int open_namespace(struct project *project)
 		code = read_release(project);
 	if (code || !c->ns)
 		return code;
+	if (project->builds)
+		builds_begin(project);
 	if (c->project && !adapt_to_members(project))
 		derived_apply(project->manifest, NULL);
 	return takeover_prepare(project) ?: choose_values(project);

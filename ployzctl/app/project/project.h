@@ -30,6 +30,8 @@ struct project {
 	struct ployzctl *ctl;
 	const char *action; /* completes "cannot" */
 	bool offline;
+	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
+	struct builder *builder; /* NULL until builds_begin() */
 	struct compose compose;
 	struct manifest *manifest;
 
@@ -139,6 +141,20 @@ char **shared_paths_lines(const struct takeover *found, const struct manifest *m
  * successor needs and a firewall drops. Prints the other results as warnings. */
 int takeover_check_firewall(const struct project *project, struct plan *plan);
 
+/* --- queries.c: `setting` is one more variable, or NULL */
+
+struct queries {
+	char *const *environment; /* borrowed */
+	struct map by_command;
+};
+void queries_begin(struct queries *queries, const char *setting, const char *const *argv);
+/* Returns what the command prints (borrowed), or NULL if it fails. */
+const char *queries_output(struct queries *queries, const char *setting, const char *const *argv);
+/* Kills the commands that still run. */
+void queries_clear(struct queries *queries);
+/* Runs a command by itself. Returns what it prints, which the caller frees, or NULL if it fails. */
+char *queries_run(char *const *environment, const char *const *argv);
+
 /* --- builder.c */
 
 #define BUILDER_MODES 2 /* with BuildKit, and without */
@@ -146,20 +162,25 @@ int takeover_check_firewall(const struct project *project, struct plan *plan);
 struct builder {
 	const char *engine;
 	char **environment;
+	struct queries queries;
 	struct builder_mode {
 		const char *setting; /* the variable that selects it, or NULL */
-		char *help;	     /* the text that lists its options */
+		const char *help;    /* the text that lists its options */
 	} modes[BUILDER_MODES];	     /* the preferred one first */
 	size_t n_modes;
+	bool is_classic;     /* the operator has turned BuildKit off */
 	bool lacks_buildkit; /* it is Docker without BuildKit */
 	bool lacks_bridge;   /* it is Docker without its default network, as in `ployzctl dev` */
 };
-int builder_open(struct builder *builder, const struct ployzctl *ctl);
-void builder_clear(struct builder *builder);
+/* Starts the commands whose answers builder_open() waits for. The session must be open. */
+struct builder *builder_new(const struct ployzctl *ctl);
+int builder_open(struct builder *builder);
+void builder_free(struct builder *builder);
 /* Runs a command without output. */
 bool builder_succeeds(const struct builder *builder, const char *const *argv);
-/* Returns what the command prints, or NULL if it fails. The caller frees the text. */
-char *builder_output(char *const *environment, const char *const *argv);
+/* The first starts the search for an image in the engine, and the second returns its result. */
+void builder_seek_image(struct builder *builder, const char *image);
+bool builder_has_image(struct builder *builder, const char *image);
 /* Returns the first mode that has the options of a build, other than its caches. Without one, it
  * prints an error and returns NULL. */
 const struct builder_mode *builder_choose(const struct builder *builder, const struct node *build);
@@ -202,12 +223,14 @@ char *build_context_hash(const struct compose *c, const struct node *build);
 
 /* --- builds.c */
 
+/* Starts the questions to the operator's engine, which need no answer of the cluster. */
+void builds_begin(struct project *project);
 /* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
 void builds_assume(const struct project *project, bool explain);
 /* Builds the images, sends them to the session's machine, and names them in the manifest. Without
  * `always`, an image that is published is not built, and a database with unchanged sources keeps
  * its image. */
-int builds_run(const struct project *project, bool always);
+int builds_run(struct project *project, bool always);
 /* Applies --pull to the named services, or to all that have a registry. A build then pulls its base
  * images. Returns 0, or an exit code after printing an error. */
 int builds_choose_pulls(struct project *project, char *const *names);

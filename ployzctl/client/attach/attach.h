@@ -40,7 +40,12 @@ struct tool {
 };
 /* `piped` is STDIN_FILENO or STDOUT_FILENO. argv[0] is borrowed. */
 int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure);
-/* Runs a program with these standard descriptors. Returns its wait status, or a negative errno. */
+/* Starts a program with these standard descriptors; one of -1 is inherited. Returns 0 or a negative
+ * errno. */
+int tool_spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret);
+/* Shows the status line meanwhile. Returns the wait status, or a negative errno. */
+int tool_wait(pid_t pid);
+/* Runs a program as tool_spawn() does. Returns like tool_wait(). */
 int tool_run(const char *const *argv, char *const *environment, const int fds[3]);
 /* Closes the pipe, and waits for a successful exit. */
 int tool_finish(struct tool *tool, struct failure *failure);

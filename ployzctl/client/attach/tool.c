@@ -7,8 +7,7 @@
 #include "lib/base/program.h"
 #include "ployzctl/client/attach/attach.h"
 
-/* A descriptor of -1 is inherited. Returns 0 or an errno. */
-static int spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)
+int tool_spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)
 {
 	const struct program_options options = {
 		.argv = (char *const *)argv,
@@ -18,26 +17,35 @@ static int spawn(const char *const *argv, char *const *environment, const int fd
 		.reset = PROGRAM_RESET_SIGPIPE,
 	};
 
-	return -program_start(&options, ret);
+	return program_start(&options, ret);
 }
 
-/* For a tool that prints nothing. If this wait fails, the caller waits without the status line. */
-static void wait_with_status(pid_t pid)
+static int reap(pid_t pid)
+{
+	int status = 0;
+
+	return waitpid(pid, &status, 0) < 0 ? -errno : status;
+}
+
+/* If the poll fails, the wait has no status line. */
+int tool_wait(pid_t pid)
 {
 	_cleanup_close_ int process = program_watch(pid);
 
 	while (process >= 0 && terminal_poll(&(struct pollfd){ process, POLLIN, 0 }, 1, -1) == 0)
 		continue;
+	return reap(pid);
 }
 
 int tool_run(const char *const *argv, char *const *environment, const int fds[3])
 {
+	const bool is_silent = fds[STDERR_FILENO] > STDERR_FILENO;
 	pid_t pid = 0;
-	int status = -spawn(argv, environment, fds, &pid);
+	const int r = tool_spawn(argv, environment, fds, &pid);
 
-	if (status == 0 && fds[STDERR_FILENO] > STDERR_FILENO)
-		wait_with_status(pid);
-	return status == 0 && waitpid(pid, &status, 0) < 0 ? -errno : status;
+	if (r < 0)
+		return r;
+	return is_silent ? tool_wait(pid) : reap(pid);
 }
 
 int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure)
@@ -47,7 +55,7 @@ int tool_start(struct tool *tool, const char *const *argv, int piped, struct fai
 	int error = pipe2(ends, O_CLOEXEC) < 0 ? errno : 0;
 
 	fds[piped] = ends[piped];
-	error = error ?: spawn(argv, environ, fds, &pid);
+	error = error ?: -tool_spawn(argv, environ, fds, &pid);
 	closep(&ends[piped]);
 	if (error) {
 		closep(&ends[!piped]);

@@ -64,6 +64,10 @@ sed -i 's/"size":/&1/' "$lab/m2/state/agentd/uploaded"
 deploys_change 1
 case_result "containerd's store exports a base whose manifest is unknown or damaged"
 
+should m2_docker commit "$(m2_docker ps --quiet --filter label=ployz.namespace=referring)" newer:1
+deploys_change 0
+case_result 'a newer image with the same lower layers does not cause an export'
+
 deploys_change 0
 should m2_docker image prune --all --force
 sed -i 's/\[m2\]/[m3]/' "$app/compose.yaml"
