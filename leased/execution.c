@@ -299,8 +299,13 @@ static void on_poll(void *userdata)
 static void on_tick(void *userdata)
 {
 	struct execution *execution = userdata;
+	const struct rollout *r = execution->rollout;
+	const uint64_t now_usec = boot_now_usec();
+	uint64_t usec = MIN2(TICK_USEC + r->slack_usec, REPEAT_USEC);
 
-	timer_arm(execution->tick, MIN2(TICK_USEC + execution->rollout->slack_usec, REPEAT_USEC));
+	if (r->wake_usec > now_usec)
+		usec = MIN2(usec, r->wake_usec - now_usec);
+	timer_arm(execution->tick, usec);
 	on_poll(execution);
 }
 

@@ -190,6 +190,8 @@ static void ask_after_observations(struct rollout *r)
 
 		c->repoll |= c->observed && !observed;
 		c->observed = observed;
+		if (observed)
+			r->wake_usec = MAX2(r->wake_usec, crashes_watch_end(c));
 	}
 }
 

@@ -240,11 +240,16 @@ bool crashes_watch_start(const struct rollout *r, const struct candidate *c)
 	       !rollout_redeploys(r);
 }
 
+uint64_t crashes_watch_end(const struct candidate *c)
+{
+	return c->ran_usec + UNPROBED_USEC;
+}
+
 bool crashes_observe(const struct rollout *r, const struct candidate *c)
 {
 	const struct crashes *crashes = &c->crashes;
 
-	if (r->now_usec - c->ran_usec < UNPROBED_USEC && crashes_watch_start(r, c) &&
+	if (r->now_usec < crashes_watch_end(c) && crashes_watch_start(r, c) &&
 	    !ordering_is_paused(r))
 		return true;
 	/* The delay before a restart doubles, so the period can double too. */

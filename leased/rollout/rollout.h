@@ -108,6 +108,8 @@ enum phase_result crashes_take(struct rollout *rollout, struct candidate *candid
 			       const struct agent_instance *answer);
 /* Whether the candidate is watched for some seconds from its start, because it has no probe. */
 bool crashes_watch_start(const struct rollout *rollout, const struct candidate *candidate);
+/* Returns when that watch ends. */
+uint64_t crashes_watch_end(const struct candidate *candidate);
 /* Whether the candidate has to run for longer, although it may be ready. */
 bool crashes_observe(const struct rollout *rollout, const struct candidate *candidate);
 /* Whether a failure of the candidate may be due to another service, or to a start that it has

@@ -378,6 +378,7 @@ struct rollout {
 	struct candidate **candidates;
 	size_t n_candidates;
 	uint64_t slack_usec; /* see rpc_set_slack() */
+	uint64_t wake_usec;  /* a poll is useful at this time, between two ticks */
 	struct run **runs;
 	size_t n_runs;
 	struct move **moves;

@@ -14,7 +14,8 @@ struct upload {
 	char *ns;     /* NULL: the operator has the scope for the cluster */
 	bool packing; /* the archive is compressed, and agentd may rewrite it */
 	struct image_save save;
-	struct answers answers; /* struct layers_found; the session's machine is the first */
+	struct answers answers;	 /* struct layers_found; the session's machine is the first */
+	struct answers presence; /* struct agent_listed */
 	const char *machine;
 	const struct layers_found *found; /* on `machine`; NULL: all layers are sent */
 	struct image_pack *pack;
@@ -26,20 +27,33 @@ static void upload_clear(struct upload *upload)
 	image_meter_clear(&upload->meter);
 	image_pack_free(upload->pack);
 	answers_clear(&upload->answers);
+	answers_clear(&upload->presence);
 	image_save_clear(&upload->save);
 	free(upload->ns);
 }
 
-/* Returns 1 if the chosen machine has the name with this id, or with any if `id` is NULL. */
-static int is_present(const struct upload *upload, const char *id, struct failure *failure)
+static void ask_presence(struct upload *upload)
 {
 	const struct agent_list list = { .images = (char *[]){ upload->image, NULL } };
-	_cleanup_(agent_listed_freep) struct agent_listed *listed = NULL;
-	const int r = await_machine(upload->ctl, SUBJECT_AGENT_LIST, upload->machine, &list,
-				    CHANGE_USEC, &listed, failure);
 
-	if (r < 0)
-		return r;
+	answers_clear(&upload->presence);
+	answers_ask(upload->ctl, &upload->presence, SUBJECT_AGENT_LIST, upload->machine, &list,
+		    CHANGE_USEC);
+}
+
+/* Returns 1 if the asked machine has the name with this id, or with any if `id` is NULL. */
+static int await_presence(struct upload *upload, const char *id, struct failure *failure)
+{
+	struct machine_answer *answer = &upload->presence.items[0];
+	const struct agent_listed *listed = NULL;
+
+	if (await_answers(upload->ctl, &upload->presence) < 0)
+		return -EINTR;
+	listed = answer->value;
+	if (!listed) {
+		failure_move(failure, &answer->failure);
+		return -EREMOTEIO;
+	}
 	return listed->n_images && listed->images[0].digest &&
 	       (!id || streq(listed->images[0].digest, id));
 }
@@ -174,18 +188,23 @@ static int fetch_base(struct upload *upload)
 }
 
 /* Returns 1 if nothing needs to be sent. */
-static int prepare(struct upload *upload, bool any_machine, struct failure *failure)
+static int prepare(struct upload *upload, const char *id, struct failure *failure)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
-	int r = image_save_start(&upload->save, failure);
+	const bool any_machine = !id;
+	int r = 0;
 
+	ask_presence(upload);
+	r = await_keyring(upload->ctl, KEYRING_MACHINES, &keyring, failure);
 	if (r == 0)
-		r = await_keyring(upload->ctl, KEYRING_MACHINES, &keyring, failure);
+		r = await_presence(upload, id, failure);
+	if (r == 0)
+		r = image_save_start(&upload->save, failure);
 	if (r == 0)
 		r = choose_requests(upload, &keyring, failure);
 	/* A rewritten archive may have another digest, and has only one architecture. */
 	upload->packing &= !strchr(upload->image, '@') && !image_is_id(upload->image);
-	if (r < 0 || !upload->packing)
+	if (r != 0 || !upload->packing)
 		return r;
 	r = choose_machine(upload, &keyring.members);
 	if (r == 0 && !any_machine && !is_native(upload, upload->answers.items[0].value)) {
@@ -194,7 +213,10 @@ static int prepare(struct upload *upload, bool any_machine, struct failure *fail
 	}
 	if (r < 0 || !upload->found || streq(upload->machine, upload->ctl->machine))
 		return r;
-	return any_machine ? is_present(upload, NULL, failure) : fetch_base(upload);
+	if (!any_machine)
+		return fetch_base(upload);
+	ask_presence(upload);
+	return await_presence(upload, NULL, failure);
 }
 
 /* --- sending */
@@ -302,10 +324,8 @@ int image_send(struct ployzctl *ctl, const char *engine, char *image, const char
 		.save = { .engine = engine, .image = image, .file = -1 },
 		.machine = ctl->machine,
 	};
-	int r = is_present(&upload, id, failure);
+	int r = prepare(&upload, id, failure);
 
-	if (r == 0)
-		r = prepare(&upload, !id, failure);
 	if (r == 0)
 		r = read_image(&upload, failure);
 	if (r != 0)

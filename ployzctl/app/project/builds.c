@@ -264,15 +264,16 @@ static bool add_caches(char ***argv, const struct builder_mode *mode, const stru
 
 static int find_platform(struct building *b)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(agent_listed_freep) struct agent_listed *listed = NULL;
 	const struct project *project = b->project;
+	const struct machine_answer *answer = &project->platform.items[0];
+	const struct agent_listed *listed = NULL;
 	struct utsname host;
 
-	if (await_answer(project->ctl, SUBJECT_AGENT_LIST,
-			 &(struct agent_list){ .command.ns = project->manifest->ns }, CHANGE_USEC,
-			 &listed, &failure) < 0)
-		return await_report(project->ctl, &failure);
+	if (await_answers(project->ctl, &project->platform) < 0)
+		return await_report(project->ctl, NULL);
+	listed = answer->value;
+	if (!listed)
+		return await_report(project->ctl, &answer->failure);
 	if (listed->arch && uname(&host) == 0 &&
 	    !streq(arch_name(host.machine), arch_name(listed->arch)))
 		b->platform = compose_print(&project->compose, "linux/%s", arch_name(listed->arch));
@@ -579,6 +580,8 @@ void builds_begin(struct project *project)
 {
 	if (project->builder || !node_item(project->compose.builds, 0))
 		return;
+	answers_ask(project->ctl, &project->platform, SUBJECT_AGENT_LIST, project->ctl->machine,
+		    &(struct agent_list){ .command.ns = project->manifest->ns }, CHANGE_USEC);
 	project->builder = builder_new(project->ctl);
 	for (size_t i = 0; i < project->manifest->n_services; i++) {
 		const struct service *service = &project->manifest->services[i];

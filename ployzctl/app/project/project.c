@@ -8,6 +8,7 @@
 
 void project_clear(struct project *project)
 {
+	answers_clear(&project->platform);
 	builder_free(project->builder);
 	free(project->digest);
 	rehearsing_clear(&project->rehearsal);

@@ -32,6 +32,7 @@ struct project {
 	bool offline;
 	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
 	struct builder *builder; /* NULL until builds_begin() */
+	struct answers platform; /* struct agent_listed of the session's machine */
 	struct compose compose;
 	struct manifest *manifest;
 
@@ -223,7 +224,7 @@ char *build_context_hash(const struct compose *c, const struct node *build);
 
 /* --- builds.c */
 
-/* Starts the questions to the operator's engine, which need no answer of the cluster. */
+/* Sends the questions whose answers builds_run() needs, without waiting for them. */
 void builds_begin(struct project *project);
 /* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
 void builds_assume(const struct project *project, bool explain);
