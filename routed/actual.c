@@ -8,6 +8,11 @@
 #define ADMIN_DRAIN 0x08
 #define OPERATION_STOPPED "0"
 
+static void free_names(void *names)
+{
+	strv_free(names);
+}
+
 void actual_clear(struct actual *actual)
 {
 	for (size_t i = 0; i < actual->n_servers; i++) {
@@ -21,6 +26,7 @@ void actual_clear(struct actual *actual)
 	free(actual->backends_reply);
 	map_clear(&actual->backends, free);
 	map_clear(&actual->server_index, NULL);
+	map_clear(&actual->backends_of, free_names);
 	map_clear(&actual->map, free);
 	*actual = (struct actual){ 0 };
 }
@@ -42,9 +48,13 @@ struct actual_server *actual_server(const struct actual *actual, const char *bac
 void actual_add(struct actual *actual, const struct actual_server *server)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s", server->backend, server->name);
+	char *instance = role_instance(server->name);
+	char **backends = map_get(&actual->backends_of, instance);
 
+	strv_push(&backends, xstrdup(server->backend));
+	map_put(&actual->backends_of, instance, backends);
 	*array_add(actual->servers, actual->n_servers) = *server;
-	actual->servers[actual->n_servers - 1].instance = role_instance(server->name);
+	actual->servers[actual->n_servers - 1].instance = instance;
 	map_put(&actual->server_index, key, (void *)(uintptr_t)actual->n_servers);
 }
 

@@ -162,7 +162,8 @@ static bool needs_read(const struct routed *routed)
 	const uint64_t now_usec = boot_now_usec();
 
 	return routed->known && now_usec - routed->read_usec > POLL_USEC &&
-	       now_usec - routed->answered_usec <= POLL_USEC + ROUTES_WAIT_USEC;
+	       (routed->state == SYNC_IDLE ||
+		now_usec - routed->answered_usec <= POLL_USEC + ROUTES_WAIT_USEC);
 }
 
 static void on_routes(struct bus_call *call, _unused_ void *request, void *userdata)

@@ -138,7 +138,8 @@ static int64_t connections_in(const struct actual *actual, char *const *instance
 	int64_t sum = 0;
 
 	for (size_t i = 0; i < actual->n_servers; i++)
-		if (strv_contains(instances, actual->servers[i].instance))
+		if (actual->servers[i].connections &&
+		    strv_contains(instances, actual->servers[i].instance))
 			sum += actual->servers[i].connections;
 	return sum;
 }
@@ -177,6 +178,8 @@ static bool answer_drained(struct waiter *waiter, void *userdata)
 			refuse(routed, waiter->call, &request->wanted);
 		return late;
 	}
+	if (!glance_has_counted(routed, request->instances))
+		return false;
 	waiter->polls = count || may_be_older(routed, request->instances) ? 0 : waiter->polls + 1;
 	if (!late && waiter->polls < QUIET_POLLS)
 		return false;

@@ -1,6 +1,6 @@
-/* Glance: a poll whose cost does not grow with the number of services. HAProxy's servers and map
- * change only by routed's commands, so a glance reads only which process runs, and the connections
- * that routed waits for. */
+/* Glance: a poll whose cost does not grow with the number of services. Only routed changes which
+ * servers and map entries HAProxy has, so a glance reads only which process runs, and the
+ * connections that routed waits for. */
 #include "routed/routed.h"
 
 /* For more backends, one command for all of them is cheaper. */
@@ -12,10 +12,10 @@ static void add_awaited(const struct routed *routed, char ***backends)
 		const struct drained_request *request =
 			bus_call_request(routed->drained_waiters.items[i].call);
 
-		for (size_t j = 0; j < routed->actual.n_servers; j++)
-			if (strv_contains(request->instances, routed->actual.servers[j].instance))
-				strv_push_unique(backends,
-						 xstrdup(routed->actual.servers[j].backend));
+		for (char **instance = request->instances; instance && *instance; instance++)
+			for (char **backend = map_get(&routed->actual.backends_of, *instance);
+			     backend && *backend; backend++)
+				strv_push_unique(backends, xstrdup(*backend));
 	}
 }
 
@@ -51,13 +51,26 @@ bool glance_take(struct routed *routed, char *const *replies)
 		return false;
 	for (size_t i = 0; i < actual->n_servers; i++) {
 		actual->servers[i].changed_s += process.uptime_s - actual->uptime_s;
-		if (strv_contains(routed->glanced, actual->servers[i].backend))
+		if (actual->servers[i].connections &&
+		    strv_contains(routed->glanced, actual->servers[i].backend))
 			actual->servers[i].connections = 0;
 	}
 	actual->uptime_s = process.uptime_s;
 	for (size_t i = 0; i < count; i++)
 		if (actual_read_connections(actual, replies[1 + i]) < 0)
 			return false;
+	return true;
+}
+
+bool glance_has_counted(const struct routed *routed, char *const *instances)
+{
+	if (boot_now_usec() - routed->read_usec <= POLL_USEC)
+		return true;
+	for (; instances && *instances; instances++)
+		for (char **backend = map_get(&routed->actual.backends_of, *instances);
+		     backend && *backend; backend++)
+			if (!strv_contains(routed->glanced, *backend))
+				return false;
 	return true;
 }
 

@@ -60,6 +60,7 @@ struct actual {
 	struct actual_server *servers;
 	size_t n_servers;
 	struct map server_index; /* <backend>/<server> → 1 + index in `servers` */
+	struct map backends_of;	 /* instance → the backends of its servers */
 	struct map map;		 /* key → value */
 };
 void actual_clear(struct actual *actual);

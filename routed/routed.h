@@ -131,7 +131,7 @@ struct routed {
 	bool known;			/* `actual` reflects a running HAProxy */
 	bool sent;			/* commands were sent since `actual` was read */
 	uint64_t answered_usec;		/* CLOCK_BOOTTIME of HAProxy's last answer, or 0 */
-	uint64_t read_usec;		/* the same for its whole state */
+	uint64_t read_usec;		/* CLOCK_BOOTTIME of the last read of its whole state */
 	uint64_t retried_usec;		/* CLOCK_BOOTTIME at which a glance last looked for work */
 	char **glanced;			/* the backends whose connections the glance reads */
 	struct mark syncing;		/* table that is being applied */
@@ -176,6 +176,8 @@ bool glance_suffices(const struct routed *routed);
 char **glance_commands(struct routed *routed);
 /* Updates `actual` from the replies. Returns false if the whole state must be read. */
 bool glance_take(struct routed *routed, char *const *replies);
+/* Whether the last glance, or a recent read, has counted the connections of these instances. */
+bool glance_has_counted(const struct routed *routed, char *const *instances);
 /* Whether another diff or save could have an effect, although the table is the same. */
 bool glance_leaves_work(struct routed *routed);
 

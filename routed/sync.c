@@ -474,7 +474,8 @@ static enum sync_state glance(struct routed *routed)
 	return SYNC_GLANCING;
 }
 
-/* A diff takes time for each service, so the quick polls of a drain make only one a second. */
+/* A diff takes time for each service, so the quick polls of a drain make only one diff a
+ * second. */
 static enum sync_state after_glance(struct routed *routed)
 {
 	if (routed->session_error)

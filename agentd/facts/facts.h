@@ -58,6 +58,9 @@ enum record_flag {
 /* Setter and getter for a flag. A change is saved at once. */
 void records_set_flag(struct records *records, const char *name, enum record_flag flag, bool value);
 bool records_flag(const struct records *records, const char *name, enum record_flag flag);
+/* Setter and getter for the hash of the probe to which RECORD_UNPROBED refers; NULL: unknown. */
+void records_set_guess(struct records *records, const char *name, const char *guess);
+const char *records_guess(const struct records *records, const char *name);
 /* Returns the container id recorded for this name, borrowed; NULL: unknown. */
 const char *records_id(const struct records *records, const char *name);
 /* Whether agentd created this container. Compares the recorded id or, if the id was never received,

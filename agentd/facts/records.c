@@ -18,6 +18,7 @@ struct record {
 	bool uncertain; /* an unanswered request may have created the container, or still may */
 	bool used;	/* this process has requested the container and not removed it */
 	bool flags[RECORD_FLAGS];
+	char *guess; /* may be NULL */
 };
 
 struct records {
@@ -37,6 +38,7 @@ static void record_free(void *p)
 	struct record *record = p;
 
 	free(record->id);
+	free(record->guess);
 	free(record);
 }
 
@@ -55,10 +57,10 @@ void records_free(struct records *records)
 
 static json_t *encode(const struct records *records)
 {
-	json_t *containers = json_object(), *restart = json_array();
-	json_t *json = json_pack("{s:s*, s:o, s:o}", "incarnation",
+	json_t *containers = json_object(), *restart = json_array(), *guesses = json_object();
+	json_t *json = json_pack("{s:s*, s:o, s:o, s:o}", "incarnation",
 				 records->writes ? records->incarnation : records->previous,
-				 "containers", containers, "restart", restart);
+				 "containers", containers, "restart", restart, "guesses", guesses);
 
 	for (size_t flag = 0; flag < RECORD_FLAGS; flag++)
 		json_object_set_new(json, flag_keys[flag], json_array());
@@ -66,6 +68,8 @@ static json_t *encode(const struct records *records)
 		const struct record *record = i->value;
 
 		json_object_set_new(containers, i->key, json_string(record->id ? record->id : ""));
+		if (record->guess)
+			json_object_set_new(guesses, i->key, json_string(record->guess));
 		if (record->restart)
 			json_array_append_new(restart, json_string(i->key));
 		for (size_t flag = 0; flag < RECORD_FLAGS; flag++)
@@ -124,6 +128,8 @@ static int load(struct records *records)
 		struct record *record = xcalloc(1, sizeof(*record));
 
 		record->id = value && *value ? xstrdup(value) : NULL;
+		record->guess = xstrdup(
+			json_string_value(json_object_get(json_object_get(json, "guesses"), name)));
 		record->saved = true;
 		record->uncertain = true;
 		map_put(&records->map, name, record);
@@ -293,6 +299,24 @@ bool records_flag(const struct records *records, const char *name, enum record_f
 	const struct record *record = map_get(&records->map, name);
 
 	return record && record->flags[flag];
+}
+
+void records_set_guess(struct records *records, const char *name, const char *guess)
+{
+	struct record *record = map_get(&records->map, name);
+
+	if (!record || streq(record->guess, guess))
+		return;
+	free(record->guess);
+	record->guess = xstrdup(guess);
+	timer_arm_within(records->gather, RECORDS_GATHER_USEC);
+}
+
+const char *records_guess(const struct records *records, const char *name)
+{
+	const struct record *record = map_get(&records->map, name);
+
+	return record ? record->guess : NULL;
 }
 
 const char *records_id(const struct records *records, const char *name)

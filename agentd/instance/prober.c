@@ -16,7 +16,7 @@
 /* With `ready.any_port`, a new process has this long to open its first port before another counts.
  */
 #define FIRST_PORT_USEC (5 * 1000000ull)
-/* The time for a guess that was wrong before; as long as leased watches a worker without a probe.
+/* The time for a guess that was wrong before. leased watches a worker without a probe equally long.
  */
 #define GUESS_AGAIN_USEC (5 * 1000000ull)
 #define TRIAL_MAX_USEC (300 * 1000000ull)
@@ -240,12 +240,33 @@ static void passed(struct prober *prober)
 	}
 }
 
+/* The caller frees the result. */
+static char *hash_guess(const struct image_probe *image)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%zu", image->n_ports);
+	for (size_t i = 0; i < image->n_ports; i++)
+		strbuf_printf(&text, " %u", image->ports[i]);
+	for (char **word = image->exec; word && *word; word++)
+		strbuf_printf(&text, "\n%s", *word);
+	return hash_hex(text.text, text.size);
+}
+
+static void record_wrong_guess(struct prober *prober)
+{
+	_cleanup_free_ char *guess = hash_guess(&prober->image);
+
+	records_set_guess(prober->agentd->records, prober->fact->id, guess);
+	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, true);
+	prober->guess = GUESS_DROPPED;
+}
+
 static void drop_guess(struct prober *prober)
 {
 	log_info("%s: the probe from %s has never succeeded, and is ignored until it does",
 		 prober->fact->id, prober->image.source);
-	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, true);
-	prober->guess = GUESS_DROPPED;
+	record_wrong_guess(prober);
 	passed(prober);
 }
 
@@ -451,10 +472,11 @@ static uint64_t first_probe(const struct prober *prober)
 	return has_probe(prober) ? 0 : ready->running;
 }
 
-/* Whether the guess was wrong for another instance of the service on this machine, and is right for
- * none that is ready. */
+/* Whether the same guess was wrong for another instance of the service on this machine, and no
+ * ready one has a probe that works. */
 static bool was_wrong_for_others(const struct prober *prober)
 {
+	_cleanup_free_ char *guess = hash_guess(&prober->image);
 	bool wrong = false;
 
 	for (struct map_item *i = NULL; (i = map_next(&prober->agentd->controls, i));) {
@@ -464,7 +486,7 @@ static bool was_wrong_for_others(const struct prober *prober)
 		    !streq(other->service, prober->fact->service))
 			continue;
 		if (records_flag(prober->agentd->records, other->id, RECORD_UNPROBED))
-			wrong = true;
+			wrong |= streq(records_guess(prober->agentd->records, other->id), guess);
 		else if (other->state == INSTANCE_READY)
 			return false;
 	}
@@ -476,7 +498,7 @@ static void recall_guess(struct prober *prober)
 	if (!prober->image.guess_usec || !has_probe(prober))
 		return;
 	if (records_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED))
-		prober->guess = GUESS_DROPPED;
+		record_wrong_guess(prober);
 	else if (was_wrong_for_others(prober))
 		prober->image.guess_usec = GUESS_AGAIN_USEC;
 }

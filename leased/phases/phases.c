@@ -259,7 +259,7 @@ static void on_copy_progress(struct rollout *r, const struct progress *p)
 				r->moves[i]->sides[side].repoll = true;
 }
 
-/* The watch is timed from the first answer that has the running process. */
+/* The watch begins when agentd first answers that the process runs, so agentd is asked at once. */
 static bool begins_watch(const struct rollout *r, const struct candidate *c,
 			 const struct progress *p)
 {

@@ -14,7 +14,7 @@
 #include "lib/base/netlink.h"
 
 /* Docker skips a small layer only if it has pushed the layer to the same port before. This port is
- * in the kernel's range for clients, so no service counts on it. */
+ * in the kernel's range for outgoing connections, in which servers do not listen. */
 #define PREFERRED_PORT 47113
 #define WAIT_MS 50
 #define FIRST_BYTE_USEC (2 * 1000000ULL)
@@ -267,7 +267,7 @@ int endpoint_copy(struct endpoint *endpoint, const struct endpoint_request *requ
 	return r;
 }
 
-/* The client notices an answer that cannot be sent. */
+/* If the answer cannot be sent, the engine's push fails. */
 void endpoint_answer(struct endpoint *endpoint, int status, uint64_t bytes, const char *headers)
 {
 	_cleanup_free_ char *text =

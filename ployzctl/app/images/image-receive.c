@@ -215,8 +215,8 @@ static int serve(struct receiver *receiver, const struct endpoint_request *reque
 
 /* --- the engine */
 
-/* Serves the endpoint while the engine's client runs. Returns -ECHILD if the client fails. Its
- * input is the listener, so that no other user can take the port while the client runs. */
+/* Serves the endpoint while the engine's client runs. Returns -ECHILD if the client fails. The
+ * client inherits the listener as its standard input, so the port stays taken if ployzctl dies. */
 static int run_engine(struct receiver *receiver, const char *const *argv)
 {
 	_cleanup_close_ int nothing = open("/dev/null", O_WRONLY | O_CLOEXEC), process = -1;
@@ -381,7 +381,7 @@ static int receive_from_docker(struct receiver *receiver, const char *name)
 		     NULL, fds) != 0)
 		return -ECHILD;
 	r = receive(receiver, (const char *[]){ "docker", "push", name, NULL });
-	/* A failure leaves only a name, and Docker reports it. */
+	/* If this fails, Docker prints why, and the image keeps the additional name. */
 	tool_run((const char *[]){ "docker", "rmi", name, NULL }, NULL, fds);
 	return r;
 }
@@ -389,7 +389,7 @@ static int receive_from_docker(struct receiver *receiver, const char *name)
 int image_receive(struct ployzctl *ctl, struct image_save *save, size_t omit)
 {
 	_cleanup_(receiver_freep) struct receiver *receiver = xcalloc(1, sizeof(*receiver));
-	_cleanup_free_ char *nonce = id_new(), *name = NULL;
+	_cleanup_free_ char *name = NULL;
 	int r = 0;
 
 	receiver->save = save;
@@ -404,7 +404,8 @@ int image_receive(struct ployzctl *ctl, struct image_save *save, size_t omit)
 	r = reaches_endpoint(receiver);
 	if (r <= 0)
 		return r < 0 ? r : -ENOTSUP;
-	name = xasprintf("%s:%s", receiver->repository, nonce);
+	/* Only one command has the port. The next one removes the name if this one is killed. */
+	name = xasprintf("%s:sending", receiver->repository);
 	return is_podman(receiver) ? receive_from_podman(receiver, name)
 				   : receive_from_docker(receiver, name);
 }

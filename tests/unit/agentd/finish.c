@@ -123,32 +123,45 @@ static void check(const struct row *row)
 static const struct successor {
 	const char *image, *steps, *service;
 	int ready_s;
+	const char *next_image; /* NULL: the same */
 } successors[] = {
-	{ CHECK, "+21", "web", 5 },	      { CHECK, "+21 stop +1 agentd +1", "web", 5 },
-	{ CHECK, "+21", "other", 20 },	      { CHECK, "well +2", "web", 20 },
-	{ CHECK, "+21 well +22", "web", 20 }, { EXPOSE, "+61", "web", 5 },
-	{ EXPOSE, "+61", "other", 60 },
+	{ CHECK, "+21", "web", 5, NULL },
+	{ CHECK, "+21 stop +1 agentd +1", "web", 5, NULL },
+	{ CHECK, "+21", "other", 20, NULL },
+	{ CHECK, "well +2", "web", 20, NULL },
+	{ CHECK, "+21 well +22", "web", 20, NULL },
+	{ EXPOSE, "+61", "web", 5, NULL },
+	{ EXPOSE, "+61", "other", 60, NULL },
+	{ EXPOSE, "+61", "web", 20, CHECK },
+	{ EXPOSE, "+61", "web", 60, "{'ExposedPorts':{'7/tcp':{}}}" },
 };
+
+/* Returns a service for which the image's probe is a guess. */
+static const char *guessing(const char *image)
+{
+	return streq(image, CHECK) ? IMAGE ",'command':['x']" : IMAGE;
+}
 
 static void check_successor(const struct successor *row)
 {
-	const char *service = streq(row->image, CHECK) ? IMAGE ",'command':['x']" : IMAGE;
+	const char *next = row->next_image ? row->next_image : row->image;
 	_cleanup_(strv_freep) char **steps = strv_split(row->steps, " ");
 	_cleanup_free_ char *name = xasprintf("after %s, an instance of %s waits %d s", row->steps,
 					      row->service, row->ready_s);
 	_cleanup_free_ char *id = xasprintf("shop.%s.1.d1", row->service);
-	_cleanup_json_ json_t *image = json_of(row->image);
+	_cleanup_json_ json_t *image = json_of(row->image), *next_image = json_of(next);
 
 	world_with_deploy(&d1);
 	engine.image_config = image;
 	engine.exec_code = 1;
-	ask_start(&d1, "web", 0, service);
+	ask_start(&d1, "web", 0, guessing(row->image));
 	pass(SECOND);
 	for (char **word = steps; *word; word++)
 		step(*word);
 	engine.exec_code = 1;
 	take_lock(&d1);
-	ask_start(&d1, row->service, 1, service);
+	engine.image_config = next_image;
+	ask_start(&d1, row->service, 1, guessing(next));
 	pass((uint64_t)(row->ready_s - 1) * SECOND);
 	is(instance_label(facts_get(agentd->facts, id)), "starting", name);
 	pass(3 * SECOND);

@@ -729,7 +729,18 @@ static const struct {
 	{ "a `routes` request gets the current connections",
 	  SHOP_QUIET "wait 5000; clients p1/shop1 7; routes; wait 0",
 	  "routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 7>]" },
-	{ "or soon the last ones, if HAProxy has just begun to hang",
+	{ "also after a change that has postponed the poll",
+	  SHOP_QUIET "wait 2000; clients p1/shop1 7; wait 20900; settle; wait 400; routes; wait 0",
+	  "routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 7>]" },
+	{ "a drain that arrives during a glance gets the current connections",
+	  SHOP_QUIET
+	  "wait 2000; clients p1/shop1 7; wait 999; hang; wait 1; drain a 0 shop1; go; wait 100",
+	  "a 7 left" },
+	{ "and so does that of a server which closes meanwhile",
+	  SHOP_QUIET "wait 2000; clients p1/shop1 7; wait 999; hang; wait 1; facts shop "
+		     "shop1=draining; settle; drain a 0 shop1; go; wait 100",
+	  "a 7 left" },
+	{ "`routes` soon gets the last ones, if HAProxy has just begun to hang",
 	  SHOP_QUIET "wait 5000; hang; clients p1/shop1 7; routes; wait 249; reads; wait 1; go",
 	  "2 reads; routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready "
 	  "0>]" },
