@@ -95,7 +95,16 @@ struct builder *builder_new(const struct ployzctl *ctl)
 	return builder;
 }
 
-int builder_open(struct builder *builder)
+static void note_podman(void)
+{
+	_cleanup_free_ char *docker = programs_find("docker");
+
+	if (docker)
+		terminal_line(stderr,
+			      "warning: `docker version` fails, so podman builds the images");
+}
+
+int builder_open(struct builder *builder, struct ployzctl *ctl)
 {
 	static const char *const engines[] = { "docker", "podman" };
 
@@ -106,7 +115,11 @@ int builder_open(struct builder *builder)
 		version = queries_output(&builder->queries, NULL, ASK_VERSION(builder));
 		if (version)
 			find_modes(builder, version);
+		if (await_pause(ctl, SIGNAL_USEC) < 0)
+			return await_report(ctl, NULL);
 	}
+	if (builder->n_modes && streq(builder->engine, "podman"))
+		note_podman();
 	if (builder->n_modes)
 		return 0;
 	return session_refuse(FAILURE_FAILED, "install or start one of them, or set DOCKER_HOST",

@@ -428,6 +428,8 @@ static int build_image(const struct building *b, const struct node *build, const
 		return code;
 	terminal_line(stderr, "building service %s with %s", build->key, b->builder->engine);
 	built = run_build(b, mode, build, &contexts, draft, &caches);
+	if (!built && await_pause(b->project->ctl, SIGNAL_USEC) < 0)
+		return await_report(b->project->ctl, NULL);
 	/* Which kinds of cache a builder supports shows only when it uses them. */
 	if (!built && caches) {
 		terminal_line(stderr, "building service %s again, without its caches", build->key);
@@ -602,7 +604,7 @@ int builds_run(struct project *project, bool always)
 	builds_begin(project);
 	b.builder = project->builder;
 	if (b.builder)
-		code = builder_open(b.builder) ?: find_platform(&b);
+		code = builder_open(b.builder, project->ctl) ?: find_platform(&b);
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++)
 		code = visit(&b, project->manifest->services[i].name);
 	return code;

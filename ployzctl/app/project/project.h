@@ -159,6 +159,9 @@ char *queries_run(char *const *environment, const char *const *argv);
 /* --- builder.c */
 
 #define BUILDER_MODES 2 /* with BuildKit, and without */
+/* Ctrl-C also ends the builder's command. The session notices the signal in a pause of this length.
+ */
+#define SIGNAL_USEC 1000ULL
 /* The operator's docker or podman. */
 struct builder {
 	const char *engine;
@@ -175,7 +178,7 @@ struct builder {
 };
 /* Starts the commands whose answers builder_open() waits for. The session must be open. */
 struct builder *builder_new(const struct ployzctl *ctl);
-int builder_open(struct builder *builder);
+int builder_open(struct builder *builder, struct ployzctl *ctl);
 void builder_free(struct builder *builder);
 /* Runs a command without output. */
 bool builder_succeeds(const struct builder *builder, const char *const *argv);

@@ -268,8 +268,8 @@ void runtime_finish(const struct compose_service *s)
 	node_prune(s->to);
 	if (!ready || ready->type != NODE_MAP)
 		return;
-	if (compose_is(ready, "restart") && !has_own(s, "start_period") &&
-	    !compose_at(s->from, "healthcheck/start_period"))
+	if ((compose_is(ready, "restart") || compose_is(s->to, "may_finish")) &&
+	    !has_own(s, "start_period") && !compose_at(s->from, "healthcheck/start_period"))
 		put_default(s, "fail_fast", "true");
 	if (!is_disabled(compose_at(s->from, "healthcheck")) && !compose_is(s->to, "once"))
 		finish_checks(s);

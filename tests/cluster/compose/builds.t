@@ -53,5 +53,13 @@ echo podman >web/page
 project 'COPY page /page'
 deploy_project
 like "$said" '^0 .*building service web with podman' 'Podman builds it'
+like "$said" 'warning: .docker version. fails' '  with a warning'
 is "$(page)" podman '  and its result is deployed'
+
+for command in version 'build*--tag=*'; do
+	printf '#!/bin/sh\ncase "$*" in %s) kill -INT $PPID; exit 130 ;; esac\n' "$command" >"$work/absent"
+	deploy_project
+	like "$said" '^130 ' "Ctrl-C during \`docker ${command%%\**}\` is an interruption"
+	unlike "$said" 'has failed|with podman' '  and no failure'
+done
 done_testing
