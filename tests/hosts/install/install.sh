@@ -1,10 +1,8 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2034,SC2154 # the test and its libraries set and use the variables
-# Machines as a provider delivers them, and the workstation m4, on which the user ann has only the client archive and
-# ssh. Sourced after tests/lib/tap.sh and fixture.sh.
+# Machines as a provider delivers them, and the workstation m4, on which the user ann has only ssh and the client
+# from install.sh. Sourced after tests/lib/tap.sh and fixture.sh.
 . tests/hosts/lab/lab.sh
-
-CLIENT=/home/ann/client
 
 # server MACHINE RELEASE: boots a machine without Ployz and without its dependencies.
 server() {
@@ -51,7 +49,7 @@ ann() {
 }
 
 ctl() {
-	ann "$CLIENT/ployzctl" "$@"
+	ann /home/ann/.local/bin/ployzctl "$@"
 }
 
 # The workstation knows no host's key.
@@ -61,8 +59,8 @@ workstation_start() {
 	home=$(lab_root m4)/home/ann
 	rm "$(lab_root m4)/etc/ssh/ssh_known_hosts"
 	on m4 useradd --create-home ann && ann ssh-keygen -q -t ed25519 -N '' -f /home/ann/.ssh/id_ed25519 &&
-		cp "$BUILD"/dist/ployzctl-*-linux-"$(dpkg --print-architecture)".tar.gz "$home/client.tar.gz" &&
-		ann mkdir client && ann tar -x --strip-components 1 -C client -f client.tar.gz ||
+		cp -r "$BUILD/dist" "$home/release" && ann sh release/install.sh >/dev/null &&
+		ann ln -s "$(dirname "$(readlink "$home/.local/bin/ployzctl")")" client ||
 		bail 'cannot set the workstation up'
 }
 

@@ -1,0 +1,72 @@
+# Turns a tag such as v0.5.0 into a release of this repository. The secret PLOYZ_SIGNING_KEY may hold the output of
+# `gpg --export-secret-keys --armor ID` for a key without a passphrase; without it, nothing is signed.
+name: release
+on:
+  push:
+    tags: ["v*"]
+permissions:
+  contents: read
+
+jobs:
+  # The tests and the build need namespaces and an engine, which needs a file system that is no overlay.
+  check:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:13
+      options: --privileged --init --volume /var/tmp
+    steps:
+      - run: apt-get update && apt-get install -y git make
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make check
+
+  dist:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:13
+      options: --privileged --init --volume /var/tmp
+    steps:
+      - run: apt-get update && apt-get install -y git make gpg gpg-agent
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Make the release
+        env:
+          SIGNING_KEY: ${{ secrets.PLOYZ_SIGNING_KEY }}
+        run: |
+          [ -z "$SIGNING_KEY" ] || printenv SIGNING_KEY | gpg --batch --import
+          unset SIGNING_KEY
+          key=$(gpg --batch --list-secret-keys --with-colons | awk -F : '$1 == "fpr" { print $10; exit }')
+          url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME
+          make dist KEY="$key" URL="$url" TAG="$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist
+          path: |
+            build/dist
+            !build/dist/site
+
+  install:
+    needs: dist
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      - run: sudo tests/hosts/install/this-host dist
+
+  publish:
+    needs: [check, install]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      - env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --notes 'NEWS.md lists the changes.' dist/*
