@@ -6,7 +6,7 @@
 #   make install-client  install only ployzctl, its manuals, the guides, its completions and the JSON Schemas
 #   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
 #   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives, checksums and site;
-#                        KEY= signs it with that key of gpg; ARCHITECTURES="amd64 arm64"
+#                        KEY= signs it with that key of gpg; URL= is its address; ARCHITECTURES="amd64 arm64"
 #   make site            render the guides and the manual pages as HTML into $(BUILD)/site
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
@@ -273,7 +273,7 @@ site:
 ARCHITECTURES ?= amd64 arm64
 dist:
 	@tests/setup/packages -l $(LOG) build system site
-	@BUILD=$(BUILD) KEY='$(KEY)' debian/dist $(ARCHITECTURES)
+	@BUILD=$(BUILD) KEY='$(KEY)' URL='$(URL)' TAG='$(TAG)' debian/dist $(ARCHITECTURES)
 
 # Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:
@@ -285,7 +285,7 @@ lab-deb:
 -include tests/tests.mk
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
-bench-filter: $(BUILD)/tests/unit/agentd/filter
+bench-filter bench-release: $(BUILD)/tests/unit/agentd/filter
 bench-peers: $(BUILD)/tests/unit/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet bench-release: setup-check
 bench-all:
@@ -296,7 +296,7 @@ bench-rivals:
 	@BUILD=$(BUILD) tests/bench/rivals
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch standby ship release,$*),example) \
-		$(filter offsite ship,$*)
+		$(filter offsite ship,$*) $(if $(filter release,$*),offsite)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 
@@ -341,6 +341,7 @@ install: all install-client
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog $(wildcard examples/blog/*.*) \
 		examples/blog/Dockerfile examples/blog/.dockerignore
 	install -m 755 examples/blog/image examples/blog/start-mariadb $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog/
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/recipes $(wildcard examples/recipes/*)
 	for file in $$(find examples/desk -type f ! -name .env ! -name '*.pyc'); do \
 		install -D -m 644 $$file $(DESTDIR)$(PREFIX)/share/doc/ployz/$$file || exit; \
 	done
