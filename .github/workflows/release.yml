@@ -37,7 +37,7 @@ jobs:
         run: |
           [ -z "$SIGNING_KEY" ] || printenv SIGNING_KEY | gpg --batch --import
           unset SIGNING_KEY
-          key=$(gpg --batch --list-secret-keys --with-colons | awk -F : '$1 == "fpr" { print $10; exit }')
+          key=$(gpg --batch --list-secret-keys --with-colons | awk -F : '$1 == "sec" { print $5; exit }')
           url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME
           make dist KEY="$key" URL="$url" TAG="$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4

@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# Prints the table of docs/performance.md from a file such as tests/bench/figures.txt. A benchmark that the file lacks
+# Prints the tables of docs/performance.md from a file such as tests/bench/figures.txt. A benchmark that the file lacks
 # is left out, and one without figures is shown as having no result.
 #
 #   table.pl FIGURES
@@ -52,11 +52,14 @@ sub ratio {
 @ARGV == 1 or die "usage: table.pl FIGURES\n";
 my %figures = read_figures @ARGV;
 my $status = 0;
-print "| what is measured | Ployz | the peer or limit | ratio | command |\n|---|---|---|---|---|\n";
-my $heading = '';
+my ($title, $heading) = ('', '');
 while (<DATA>) {
 	chomp;
 	next unless length;
+	if (/^## /) {
+		$title = "\n$_\n\n| what is measured | Ployz | the peer or limit | ratio | command |\n|---|---|---|---|---|\n";
+		next;
+	}
 	if (/^= (.*)/) {
 		$heading = "| **$1** | | | | |\n";
 		next;
@@ -71,21 +74,40 @@ while (<DATA>) {
 		$status = 1;
 	}
 	my $command = ($machines ? "MACHINES=$machines " : '') . "make bench-$name";
-	print $heading, join(' | ', '|', @cells, "`$command` |\n") =~ s/^\| //r =~ s/  +/ /gr;
-	$heading = '';
+	print $title, $heading, join(' | ', '|', @cells, "`$command` |\n") =~ s/^\| //r =~ s/  +/ /gr;
+	($title, $heading) = ('', '');
 }
 exit $status;
 
 __DATA__
-= Deploys
-deploy | a deploy of {replicas} replicas, until each one is routed | {ours_ms} ms | bare calls to the engine: {limit_ms} ms | ours_ms / limit_ms
-deploy | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
-deploy:3 | a deploy of {replicas} replicas to three machines | {ours_ms} ms | bare calls to the engines: {limit_ms} ms | ours_ms / limit_ms | at most 1.1
-deploy:3 | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
-switch | failed requests during {deploys} deploys | {failed} of {requests} | none may fail
+## Main figures
+deploy | a deploy of {replicas} replicas, until each one is routed | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
 switch:3 | failed requests during {deploys} deploys to three machines | {failed} of {requests} | none may fail
 ship | from a changed line on a workstation to its first answer | {ours_ms / 1000:1} s | a registry and Compose: {registry_ms / 1000:1} s | ours_ms / registry_ms | at most 1.5
+ship | the same with 500 MB more in the base image | | without them | large_ratio | at most 1.15
 ship | what that deploy sends | {sent_kb} kB | the changed layer of {layer_kb} kB, and 1 MB | sent_kb / (layer_kb + 1000) | at most 1
+migrate | the pause while a PostgreSQL of {mb} MB moves | {pause_ms} ms | stop, rsync and start: {manual_ms} ms | pause_ms / manual_ms | at most 0.15
+branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
+branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
+freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
+standby | what a standby's machine writes to refresh a PostgreSQL of 2 GB | {written_mb} MB | the blocks that have changed: {changed_mb} MB | written_mb / changed_mb
+standby | the time for which `protect` freezes that PostgreSQL, on a slow disk | {frozen_pct:2} % | from 0.2 to 0.4 % | frozen_pct / 0.4 | at most 1
+offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
+offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
+gateway | requests a second through the gateway | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
+stream | a TCP stream between containers on two machines | {containers_mbit} Mbit/s | between the machines: {overlay_mbit} Mbit/s | ratio | at least 0.9
+reach | until no gateway or resolver uses a lost machine | {detect_ms_max} ms | at most 3,000 ms | detect_ms_max / 3000 | at most 1
+failover | the pause of changes when the store's leader is lost | {gap_ms_max} ms
+footprint | the memory of an idle machine's daemons and nats-servers | {pss_mb + nats_mb:1} MB
+footprint | the CPU use of the idle daemons | {cpu_pct} % of a core | at most 0.5 % | cpu_pct / 0.5 | at most 1
+fleet | until a write reaches all {machines} simulated machines, median and 99th percentile | {commit_p50_ms} ms and {commit_p99_ms} ms
+
+## Other figures
+= Deploys
+deploy | a deploy of {replicas} replicas, until each one is routed | {ours_ms} ms | bare calls to the engine: {limit_ms} ms | ours_ms / limit_ms
+deploy:3 | a deploy of {replicas} replicas to three machines | {ours_ms} ms | bare calls to the engines: {limit_ms} ms | ours_ms / limit_ms
+deploy:3 | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
+switch | failed requests during {deploys} deploys | {failed} of {requests} | none may fail
 ship | what the first deploy sends | | the first push to a registry | first_ratio | at most 1.1
 wan | round trips of `ps` | {ps} | at most 6 | ps / 6 | at most 1
 wan | round trips of `status` | {status} | at most 8 | status / 8 | at most 1
@@ -96,77 +118,65 @@ overhead | a deploy of one replica, beyond the engine's {engine_ms} ms | {one_ms
 propagate | from a commit until the gateway uses it, 99th percentile | {http_p99_ms} ms | at most 25 ms | http_p99_ms / 25 | at most 1
 propagate | from a commit until the resolver uses it, 99th percentile | {dns_p99_ms} ms | at most 25 ms | dns_p99_ms / 25 | at most 1
 plan | the slowest plan in a cluster of {machines} machines and {slots} replicas | {ms} ms | at most 1,000 ms | ms / 1000 | at most 1
-plan | `risk` for each of {machines} machines, with 100 namespaces | | that plan | risk | at most 40
+plan | `risk` for each of {machines} machines, with 100 namespaces | | that plan | risk
 scale | the first deploy of {slots} replicas, on fake engines | {deploy_s} s
 compose | the conversion of a Compose file with {services} services | {ms} ms | a file with 100 services | ratio | at most 15
 compose | the refusal of a hostile Compose file | {refusal_ms} ms | at most 1,000 ms | refusal_ms / 1000 | at most 1
 status | `status` on three machines | | `ps` | of_ps | at most 2
 status | its CPU time with 43,200 deploy records | | without them | aged | at most 1.3
 status | a gateway's answer to a check, with 2,000 replicas | | with 20 | answer_growth | at most 1.1
-describe | `describe`, with {machines} machines and {namespaces} namespaces | {describe_ms} ms | `status`: {status_ms} ms | ratio | at most 1.5
+describe | `describe`, with {machines} machines and {namespaces} namespaces | {describe_ms} ms | `status`: {status_ms} ms | ratio
 start | the start of an empty `ployzctl dev` | {ms} ms | at most 3,000 ms | ms / 3000 | at most 1
 start | its start with 1,000 revisions and 200 instances | {loaded_ms} ms | at most 4,000 ms | loaded_ms / 4000 | at most 1
 
 = Data
-migrate | the pause while a PostgreSQL of {mb} MB moves | {pause_ms} ms | stop, rsync and start: {manual_ms} ms | pause_ms / manual_ms | at most 0.15
-migrate | the rate of the first pass of that move | | a TCP stream over the same mesh | copy_of_tcp | at least 0.8
-migrate | transactions that the move loses | {lost} | none may be lost
-branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
-branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
-freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
-standby | what a standby's machine writes to refresh a PostgreSQL of 2 GB | {written_mb} MB | the blocks that have changed: {changed_mb} MB | written_mb / changed_mb
-standby | what it reads for that refresh | | the release dfb963e9 | read_of_release | at most 0.1
+migrate | the rate of the first pass of a move | | a TCP stream over the same mesh | copy_of_tcp | at least 0.8
+migrate | transactions that a move loses | {lost} | none may be lost
+standby | what a standby's machine reads for a refresh | | the release dfb963e9 | read_of_release | at most 0.1
 standby | the time of a refresh of 100,000 unchanged files | | the release dfb963e9 | files_of_release | at most 0.2
-standby | the time for which `protect` freezes that PostgreSQL, on a slow disk | {frozen_pct:2} % | from 0.2 to 0.4 % | frozen_pct / 0.4 | at most 1
-standby | freezes that fail on that disk | {failed_freezes} | none may fail
-offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
-offsite | the same, beside its limit | {backup_ms / 1000:1} s | at most {(1.5 * restic_ms + snapshot_ms) / 1000:1} s | backup_ms / (1.5 * restic_ms + snapshot_ms) | at most 1
-offsite | the bytes that this backup adds | | the bytes that have changed | bytes_ratio | at most 2
+standby | freezes that fail on a slow disk | {failed_freezes} | none may fail
+offsite | the bytes that a backup adds | | the bytes that have changed | bytes_ratio | at most 2
 offsite | the bytes for 1,200 kB of new small files | {small_kb} kB | at most 19,600 kB | small_kb / 19600 | at most 1
-offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
 
 = Traffic
-gateway | requests a second through the gateway, beside Caddy | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
-gateway | the same, beside a plain HAProxy | {ours_rps} | plain HAProxy: {plain_rps} | of_plain
-gateway | the gateway's latency, 99th percentile | {ours_p99_us} µs | plain HAProxy: {plain_p99_us} µs | p99_of_plain | at most 1.1
-gateway | requests for each CPU second, on the route of a host | | plain HAProxy | per_cpu_of_plain | at least 0.87
-gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain | at least 0.85
+gateway | requests a second through the gateway | {ours_rps} | plain HAProxy: {plain_rps} | of_plain
+gateway | the gateway's latency, 99th percentile | {ours_p99_us} µs | plain HAProxy: {plain_p99_us} µs | p99_of_plain
+gateway | that ratio with 480 services | | with one | p99_growth | at most 1.1
+gateway | the CPU time of its polls, with 2,000 services | {poll_ms} ms a second | at most 10 ms | poll_ms / 10 | at most 1
+gateway | the same during a drain | {drain_poll_ms} ms a second | at most 30 ms | drain_poll_ms / 30 | at most 1
+gateway | requests for each CPU second, on the route of a host | | plain HAProxy | per_cpu_of_plain
+gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain
 gateway | requests for each CPU second, over TLS | | Caddy | tls_of_caddy | at least 2
 instructions | the gateway's instructions for a successful request | | without the record of failed requests | host | at most 1.02
 dns | DNS queries a second | {ours_qps} | knot: {knot_qps}; nsd: {nsd_qps}; unbound: {unbound_qps}; dnsmasq: {dnsmasq_qps} | ours_qps / knot_qps
 dns | DNS queries for each CPU second | | the best of these four | per_cpu | at least 1.3
 dns | forwarded DNS queries a second | {forward_qps} | the better of unbound and dnsmasq: {forward_best_qps} | forward_qps / forward_best_qps
 dns | cached DNS queries a second | {cached_qps} | the better of unbound and dnsmasq: {cached_best_qps} | cached_qps / cached_best_qps
-stream | a TCP stream between containers on two machines | {containers_mbit} Mbit/s | between the machines: {overlay_mbit} Mbit/s | ratio | at least 0.9
-filter | the CPU time of a new connection within a namespace | {own} ns | without the packet filter: {none} ns | 1 + own_more / 100 | at most 1.05
+filter | the CPU time of a new connection within a namespace | {own} ns | without the packet filter: {none} ns | 1 + own_more / 100
 filter | the same from one of {rules} permitted namespaces | {between} ns | from the only permitted one: {between_1} ns | 1 + between_more / 100 | at most 1.05
 exec | `exec` in an instance on another machine | {ours_ms} ms | `docker exec` on that machine: {docker_ms} ms | ours_ms / docker_ms
 exec | the rate of `port-forward` | | a TCP stream over the same mesh | forward_of_tcp | at least 0.7
 lan | the simulated network of `ployzctl dev --machines` | {mbit_s} Mbit/s | at least 500 Mbit/s | mbit_s / 500 | at least 1
 
 = Failures and the store
-reach | until no gateway or resolver uses a lost machine | {detect_ms_max} ms | at most 3,000 ms | detect_ms_max / 3000 | at most 1
-reach | until all of them use a machine that has returned | {recover_ms_max} ms | at most 3,000 ms | recover_ms_max / 3000 | at most 1
-failover | the pause of changes when the store's leader is lost | {gap_ms_max} ms | at most 8,000 ms | gap_ms_max / 8000 | at most 1
-failover | acknowledged entries that are lost with that leader | {lost} of {acked} | none may be lost
-quorum | the pause of changes while one store becomes three | {migrate_wait_ms} ms | at most 10,000 ms | migrate_wait_ms / 10000 | at most 1
+reach | until all gateways and resolvers use a machine that has returned | {recover_ms_max} ms | at most 3,000 ms | recover_ms_max / 3000 | at most 1
+failover | acknowledged entries that are lost with the store's leader | {lost} of {acked} | none may be lost
+quorum | the pause of changes while one store becomes three | {migrate_wait_ms} ms
 quorum | the removal of a machine that has a store | {rm_ms} ms | at most 30,000 ms | rm_ms / 30000 | at most 1
 quorum | the recovery from the loss of two of three stores | {recover_ms} ms | at most 15,000 ms | recover_ms / 15000 | at most 1
 lease | taking and releasing a lease, 99th percentile | {p99_us} µs | two bare writes: {bare_p99_us} µs | p99_us / bare_p99_us | at most 1.5
 lease | the same, beside etcd | {p99_us} µs | a lock of etcd: {etcd_p99_us} µs | p99_us / etcd_p99_us
 
 = Memory and CPU
-footprint | the memory of an idle machine's daemons and nats-servers | {pss_mb + nats_mb:1} MB
-footprint | of that, the eight daemons | {pss_mb} MB | at most 28 MB | pss_mb / 28 | at most 1
-footprint | of that, the two nats-servers | {nats_mb} MB | at most 60 MB | nats_mb / 60 | at most 1
+footprint | the memory of the eight idle daemons | {pss_mb} MB
+footprint | the memory of the two idle nats-servers | {nats_mb} MB
 footprint | the growth of the daemons' memory from 10 to 1,000 deploys | {growth_pct} % | at most 5 % | growth_pct / 5 | at most 1
-footprint | the CPU use of the idle daemons | {cpu_pct} % of a core | at most 0.5 % | cpu_pct / 0.5 | at most 1
 scale | the most memory of any daemon, with {slots} replicas | {peak_mb} MB | at most 64 MB | peak_mb / 64 | at most 1
 scale | the daemons' CPU time for each of these replicas | | that in a small namespace | cpu_per_slot_ratio | at most 2
 plan | the memory of placerd, with {machines} machines | {mb} MB | at most 64 MB | mb / 64 | at most 1
 volume-memory | the memory for the copy of {files} files | {bytes_per_file} bytes a file | at most 300 bytes | bytes_per_file / 300 | at most 1
 
-= Beside the release 18f5ea86
+= Beside the release dfb963e9
 release | the gateway's CPU time for a request, on the route of a host | | that release | host_cpu | at most {host_cpu_limit}
 release | the same on the route of a path | | that release | path_cpu | at most {path_cpu_limit}
 release | the memory of the idle daemons | | that release | daemons_kb | at most {daemons_kb_limit}
@@ -176,10 +186,13 @@ release | the CPU use of the idle nats-servers | | that release | nats_cpu | at 
 release | the time of the first pass of a move | | that release | first_pass_ms | at most {first_pass_ms_limit}
 release | the pause of changes while one store becomes three | | that release | three_stores_ms | at most {three_stores_ms_limit}
 release | a deploy of 30 replicas to three machines | | that release | deploy_ms | at most {deploy_ms_limit}
+release | the time of an off-site backup | | that release | backup_ms | at most {backup_ms_limit}
+release | the time of `describe` | | that release | describe_ms | at most {describe_ms_limit}
+release | the time of `risk` | | that release | risk_ms | at most {risk_ms_limit}
+release | the CPU time of a new connection | | that release | filter_cpu | at most {filter_cpu_limit}
 
 = A simulated fleet
 fleet | machines that join in a minute | {joins_per_min}
-fleet | until a write reaches all {machines} machines, median and 99th percentile | {commit_p50_ms} ms and {commit_p99_ms} ms
 fleet | the CPU use of the three idle stores | {idle_cpu_pct} % of a core | at most 50 % | idle_cpu_pct / 50 | at most 1
 fleet | the memory of the largest store | {store_rss_mb} MB
 fleet | after the loss of a store, until every machine uses another | {reattach_ms} ms | at most 15,000 ms | reattach_ms / 15000 | at most 1

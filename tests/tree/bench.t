@@ -19,8 +19,8 @@ bench_all() {
 
 run bench_all
 exits 0 'every benchmark has the figures that its rows need'
-is "$(printf '%s\n' "$out" | grep '^|')" "$(sed '/^## Beside Nomad and Swarm/,/^## /d' docs/performance.md | grep '^|')" \
-	'docs/performance.md has that table, and otherwise only that of the rivals'
+is "$(printf '%s\n' "$out" | grep '^|')" "$(sed '/^## Beside Nomad and Swarm/,$d' docs/performance.md | grep '^|')" \
+	'docs/performance.md begins with these tables'
 is "$(sed -n 's/^\([a-z][a-z-]*\) .*/\1/p' "$work/bench/figures.txt" | while read -r bench; do
 	grep -q "\`make bench-$bench\` |\$" docs/performance.md || echo "$bench"
 done)" '' 'every benchmark has a row'

@@ -20,7 +20,7 @@ in_shop() { # in_shop SCRIPT
 # step NAME [VARIABLE=VALUE…]: runs that step of the workflow in the runner's checkout. A name below localhost
 # gets its certificate from the cluster's own CA.
 step() {
-	script=$(sed -n "/- name: $1\$/,/^\$/p" $RECIPES/github.yml | sed '1,/run: |/d; s/preview.example.com/localhost/')
+	script=$(sed -n "/- name: $1\$/,/^\$/p" "$RECIPES/github.yml" | sed '1,/run: |/d; s/preview.example.com/localhost/')
 	[ -n "$script" ] || bail "the workflow has no step $1"
 	shift
 	on m4 setpriv --reuid runner --regid runner --init-groups env -C /home/runner/shop HOME=/home/runner USER=runner \
