@@ -105,7 +105,7 @@ int await_machines(struct ployzctl *ctl, enum subject_id subject, char *const *m
 	return await_answers(ctl, ret);
 }
 
-static int await_only_answer(struct ployzctl *ctl, struct answers *answers, struct failure *failure)
+int await_only_answer(struct ployzctl *ctl, struct answers *answers, struct failure *failure)
 {
 	if (await_answers(ctl, answers) < 0)
 		return -EINTR;

@@ -74,6 +74,8 @@ void answers_clear(struct answers *answers);
 int await_report(const struct ployzctl *ctl, const struct failure *failure);
 
 int await_answers(struct ployzctl *ctl, const struct answers *answers);
+/* Waits for the answer to a single request, and moves its failure to `failure`. */
+int await_only_answer(struct ployzctl *ctl, struct answers *answers, struct failure *failure);
 /* Sends the same request to each machine, and waits for all. Each answer has its own failure. */
 int await_machines(struct ployzctl *ctl, enum subject_id subject, char *const *machines,
 		   const void *request, uint64_t timeout_usec, struct answers *ret);

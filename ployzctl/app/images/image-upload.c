@@ -44,16 +44,11 @@ static void ask_presence(struct upload *upload)
 /* Returns 1 if the asked machine has the name with this id, or with any if `id` is NULL. */
 static int await_presence(struct upload *upload, const char *id, struct failure *failure)
 {
-	struct machine_answer *answer = &upload->presence.items[0];
-	const struct agent_listed *listed = NULL;
+	const int r = await_only_answer(upload->ctl, &upload->presence, failure);
+	const struct agent_listed *listed = upload->presence.items[0].value;
 
-	if (await_answers(upload->ctl, &upload->presence) < 0)
-		return -EINTR;
-	listed = answer->value;
-	if (!listed) {
-		failure_move(failure, &answer->failure);
-		return -EREMOTEIO;
-	}
+	if (r < 0)
+		return r;
 	return listed->n_images && listed->images[0].digest &&
 	       (!id || streq(listed->images[0].digest, id));
 }

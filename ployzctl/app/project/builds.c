@@ -6,7 +6,6 @@
 #include "ployzctl/app/project/build-args.h"
 #include "ployzctl/client/attach/attach.h"
 
-#include <sys/mman.h>
 #include <sys/utsname.h>
 
 #define IMAGE_UNBUILT "localhost/not-yet-built" /* in a plan that is only shown */
@@ -155,125 +154,18 @@ char **builds_pulled(struct project *project)
 	return project->pull;
 }
 
-/* --- the builder's command */
-
-static void add_option(char ***argv, const char *option, const char *value)
-{
-	if (value)
-		strv_push(argv, xasprintf("--%s=%s", option, value));
-}
-
-/* Other users can read a process's arguments, but not its environment. */
-static void add_argument(char ***argv, char ***environment, const struct node *arg)
-{
-	_cleanup_free_ char *pair = xasprintf("%s=%s", arg->key, arg->text);
-	const char *set = getenv(arg->key);
-	const bool hidden = arg->written && (set ? streq(set, arg->text)
-						 : !str_starts(arg->key, "DOCKER_") &&
-							     !str_starts(arg->key, "LD_"));
-
-	add_option(argv, "build-arg", hidden ? arg->key : pair);
-	if (hidden && !set)
-		strv_push(environment, steal(pair));
-}
-
-static void add_secret(char ***argv, char ***environment, const struct node *secret)
-{
-	const char *id = compose_text(secret, "target") ?: compose_text(secret, "source");
-	const size_t number = strv_count(*argv);
-
-	if (compose_at(secret, "file")) {
-		strv_push(argv,
-			  xasprintf("--secret=id=%s,src=%s", id, compose_text(secret, "file")));
-		return;
-	}
-	strv_push(argv, xasprintf("--secret=id=%s,env=PLOYZ_SECRET_%zu", id, number));
-	strv_push(environment,
-		  xasprintf("PLOYZ_SECRET_%zu=%s", number, compose_text(secret, "content")));
-}
-
-/* Returns the command without its tag and context. */
-static char **command_of(const struct building *b, const struct node *build,
-			 const struct build_contexts *contexts, char ***environment)
-{
-	static const char *const options[][2] = {
-		{ "target", "target" },
-		{ "network", "network" },
-		{ "shm_size", "shm-size" },
-		{ "extra_hosts", "add-host" },
-		{ "labels", "label" },
-		{ "ssh", "ssh" },
-		{ "no_cache_filter", "no-cache-filter" },
-	};
-	const struct compose *c = &b->project->compose;
-	const char *context = compose_text(build, "context"),
-		   *file = compose_text(build, "dockerfile");
-	char **argv = strv_copy((char *[]){ (char *)b->builder->engine, "build", NULL });
-
-	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		add_option(&argv, options[i][1], compose_text(build, options[i][0]));
-		NODE_EACH (item, node_get(build, options[i][0]))
-			add_option(&argv, options[i][1],
-				   item->key && node_text(item) ? compose_print(c, "%s=%s", item->key, item->text)
-								: item->key ?: item->text);
-	}
-	NODE_EACH (item, node_get(build, "additional_contexts"))
-		strv_push(&argv, xasprintf("--build-context=%s=%s", item->key,
-					   build_contexts_get(contexts, node_text(item) ?: "")));
-	NODE_EACH (arg, node_get(build, "args"))
-		if (node_text(arg))
-			add_argument(&argv, environment, arg);
-	NODE_EACH (secret, node_get(build, "secrets"))
-		add_secret(&argv, environment, secret);
-	if (b->builder->lacks_bridge && !compose_at(build, "network"))
-		add_option(&argv, "network", "host");
-	add_option(&argv, "no-cache", compose_is(build, "no_cache") ? "true" : NULL);
-	add_option(&argv, "pull", compose_is(build, "pull") ? "true" : NULL);
-	add_option(&argv, "platform", compose_text(build, "platform") ?: b->platform);
-	/* Podman's own format has no HEALTHCHECK. */
-	add_option(&argv, "format", streq(b->builder->engine, "podman") ? "docker" : NULL);
-	add_option(&argv, "file",
-		   compose_at(build, "dockerfile_inline") ? "-"
-		   : file && *context == '/'		  ? compose_path(c, context, file)
-							  : file);
-	return argv;
-}
-
-/* Returns whether it has added any. */
-static bool add_caches(char ***argv, const struct builder_mode *mode, const struct node *build)
-{
-	static const char *const options[][2] = { { "cache_from", "cache-from" },
-						  { "cache_to", "cache-to" } };
-	const size_t before = strv_count(*argv);
-
-	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
-		const struct node *caches = node_get(build, options[i][0]);
-
-		if (caches && !builder_has(mode, options[i][1])) {
-			terminal_line(stderr, "note: the builder ignores `%s` of service %s",
-				      options[i][0], build->key);
-			continue;
-		}
-		NODE_EACH (cache, caches)
-			add_option(argv, options[i][1], cache->text);
-	}
-	return strv_count(*argv) > before;
-}
-
 /* --- building */
 
-static int find_platform(struct building *b)
+static int find_platform(struct building *b, struct answers *answers)
 {
 	const struct project *project = b->project;
-	const struct machine_answer *answer = &project->platform.items[0];
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct agent_listed *listed = NULL;
 	struct utsname host;
 
-	if (await_answers(project->ctl, &project->platform) < 0)
-		return await_report(project->ctl, NULL);
-	listed = answer->value;
-	if (!listed)
-		return await_report(project->ctl, &answer->failure);
+	if (await_only_answer(project->ctl, answers, &failure) < 0)
+		return await_report(project->ctl, &failure);
+	listed = answers->items[0].value;
 	if (listed->arch && uname(&host) == 0 &&
 	    !streq(arch_name(host.machine), arch_name(listed->arch)))
 		b->platform = compose_print(&project->compose, "linux/%s", arch_name(listed->arch));
@@ -383,28 +275,6 @@ static int deliver(struct building *b, struct service *service, const char *imag
 	return r < 0 ? await_report(b->project->ctl, &failure) : r;
 }
 
-/* Uses the caches of the build unless `caches` is NULL, and sets it if there are any. */
-static bool run_build(const struct building *b, const struct builder_mode *mode,
-		      const struct node *build, const struct build_contexts *contexts,
-		      const char *draft, bool *caches)
-{
-	const char *text = compose_text(build, "dockerfile_inline") ?: "";
-	_cleanup_(strv_freep) char **environment = strv_copy(b->builder->environment);
-	_cleanup_(strv_freep) char **argv = command_of(b, build, contexts, &environment);
-	_cleanup_close_ int input = memfd_create("Dockerfile", MFD_CLOEXEC);
-
-	if (mode->setting)
-		strv_push(&environment, xstrdup(mode->setting));
-	if (caches)
-		*caches = add_caches(&argv, mode, build);
-	add_option(&argv, "tag", draft);
-	strv_push(&argv, xstrdup("--"));
-	strv_push(&argv, xstrdup(build_contexts_get(contexts, compose_text(build, "context"))));
-	return pwrite(input, text, strlen(text), 0) == (ssize_t)strlen(text) &&
-	       tool_run((const char *const *)argv, environment,
-			(int[]){ input, STDERR_FILENO, STDERR_FILENO }) == 0;
-}
-
 static int build_image(const struct building *b, const struct node *build, const char *sources,
 		       const char **ret)
 {
@@ -415,6 +285,12 @@ static int build_image(const struct building *b, const struct node *build, const
 	_cleanup_(build_contexts_clear) struct build_contexts contexts = {
 		.compose = &b->project->compose
 	};
+	const struct build_command command = { .builder = b->builder,
+					       .mode = mode,
+					       .build = build,
+					       .contexts = &contexts,
+					       .platform = b->platform,
+					       .tag = draft };
 	bool caches = false, built = false;
 	int code = 0;
 
@@ -427,13 +303,13 @@ static int build_image(const struct building *b, const struct node *build, const
 	if (code)
 		return code;
 	terminal_line(stderr, "building service %s with %s", build->key, b->builder->engine);
-	built = run_build(b, mode, build, &contexts, draft, &caches);
+	built = build_command_run(&command, &caches);
 	if (!built && await_pause(b->project->ctl, SIGNAL_USEC) < 0)
 		return await_report(b->project->ctl, NULL);
 	/* Which kinds of cache a builder supports shows only when it uses them. */
 	if (!built && caches) {
 		terminal_line(stderr, "building service %s again, without its caches", build->key);
-		built = run_build(b, mode, build, &contexts, draft, NULL);
+		built = build_command_run(&command, NULL);
 	}
 	if (!built)
 		return session_refuse(
@@ -604,7 +480,8 @@ int builds_run(struct project *project, bool always)
 	builds_begin(project);
 	b.builder = project->builder;
 	if (b.builder)
-		code = builder_open(b.builder, project->ctl) ?: find_platform(&b);
+		code = builder_open(b.builder, project->ctl)
+			       ?: find_platform(&b, &project->platform);
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++)
 		code = visit(&b, project->manifest->services[i].name);
 	return code;

@@ -225,6 +225,21 @@ void build_contexts_clear(struct build_contexts *contexts);
  * if it has other sources too, or if one cannot be read. The caller frees the result. */
 char *build_context_hash(const struct compose *c, const struct node *build);
 
+/* --- build-command.c */
+
+/* One run of the builder. All members are borrowed. */
+struct build_command {
+	const struct builder *builder;
+	const struct builder_mode *mode;
+	const struct node *build;
+	const struct build_contexts *contexts;
+	const char *platform; /* for a build that names none; NULL: this host's */
+	const char *tag;
+};
+/* Returns whether the builder has succeeded. It uses the caches of the build unless `caches` is
+ * NULL, and sets *caches if there are any. */
+bool build_command_run(const struct build_command *command, bool *caches);
+
 /* --- builds.c */
 
 /* Sends the questions whose answers builds_run() needs, without waiting for them. */
