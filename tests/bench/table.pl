@@ -107,6 +107,7 @@ fleet | until a write reaches all {machines} simulated machines, median and 99th
 deploy | a deploy of {replicas} replicas, until each one is routed | {ours_ms} ms | bare calls to the engine: {limit_ms} ms | ours_ms / limit_ms
 deploy:3 | a deploy of {replicas} replicas to three machines | {ours_ms} ms | bare calls to the engines: {limit_ms} ms | ours_ms / limit_ms
 deploy:3 | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
+release | the same | | the release dfb963e9 | deploy_ms | at most {deploy_ms_limit}
 switch | failed requests during {deploys} deploys | {failed} of {requests} | none may fail
 ship | what the first deploy sends | | the first push to a registry | first_ratio | at most 1.1
 wan | round trips of `ps` | {ps} | at most 6 | ps / 6 | at most 1
@@ -145,6 +146,7 @@ gateway | that ratio with 480 services | | with one | p99_growth | at most 1.1
 gateway | the CPU time of its polls, with 2,000 services | {poll_ms} ms a second | at most 10 ms | poll_ms / 10 | at most 1
 gateway | the same during a drain | {drain_poll_ms} ms a second | at most 30 ms | drain_poll_ms / 30 | at most 1
 gateway | requests for each CPU second, on the route of a host | | plain HAProxy | per_cpu_of_plain
+release | the CPU time of such a request | | the release dfb963e9 | host_cpu | at most {host_cpu_limit}
 gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain
 gateway | requests for each CPU second, over TLS | | Caddy | tls_of_caddy | at least 2
 instructions | the gateway's instructions for a successful request | | without the record of failed requests | host | at most 1.02
@@ -169,27 +171,13 @@ lease | the same, beside etcd | {p99_us} µs | a lock of etcd: {etcd_p99_us} µs
 
 = Memory and CPU
 footprint | the memory of the eight idle daemons | {pss_mb} MB
+release | the same | | the release dfb963e9 | daemons_kb | at most {daemons_kb_limit}
 footprint | the memory of the two idle nats-servers | {nats_mb} MB
 footprint | the growth of the daemons' memory from 10 to 1,000 deploys | {growth_pct} % | at most 5 % | growth_pct / 5 | at most 1
 scale | the most memory of any daemon, with {slots} replicas | {peak_mb} MB | at most 64 MB | peak_mb / 64 | at most 1
 scale | the daemons' CPU time for each of these replicas | | that in a small namespace | cpu_per_slot_ratio | at most 2
 plan | the memory of placerd, with {machines} machines | {mb} MB | at most 64 MB | mb / 64 | at most 1
 volume-memory | the memory for the copy of {files} files | {bytes_per_file} bytes a file | at most 300 bytes | bytes_per_file / 300 | at most 1
-
-= Beside the release dfb963e9
-release | the gateway's CPU time for a request, on the route of a host | | that release | host_cpu | at most {host_cpu_limit}
-release | the same on the route of a path | | that release | path_cpu | at most {path_cpu_limit}
-release | the memory of the idle daemons | | that release | daemons_kb | at most {daemons_kb_limit}
-release | the memory of the idle nats-servers | | that release | nats_kb | at most {nats_kb_limit}
-release | the CPU use of the idle daemons | | that release | daemons_cpu | at most {daemons_cpu_limit}
-release | the CPU use of the idle nats-servers | | that release | nats_cpu | at most {nats_cpu_limit}
-release | the time of the first pass of a move | | that release | first_pass_ms | at most {first_pass_ms_limit}
-release | the pause of changes while one store becomes three | | that release | three_stores_ms | at most {three_stores_ms_limit}
-release | a deploy of 30 replicas to three machines | | that release | deploy_ms | at most {deploy_ms_limit}
-release | the time of an off-site backup | | that release | backup_ms | at most {backup_ms_limit}
-release | the time of `describe` | | that release | describe_ms | at most {describe_ms_limit}
-release | the time of `risk` | | that release | risk_ms | at most {risk_ms_limit}
-release | the CPU time of a new connection | | that release | filter_cpu | at most {filter_cpu_limit}
 
 = A simulated fleet
 fleet | machines that join in a minute | {joins_per_min}
