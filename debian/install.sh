@@ -3,9 +3,9 @@
 #
 #   sh install.sh [RELEASE]
 #
-# RELEASE is the URL or the directory of the release's files. Without it, a published script takes its own release, and
-# any other takes the directory that it is in. The files go to ~/.local/lib/ployz, and the link to ~/.local/bin;
-# PLOYZ_PREFIX replaces ~/.local.
+# RELEASE is the URL or the directory of the release's files. The default is the directory of this script if the release
+# is there, and otherwise PUBLISHED_AT. The files go to ~/.local/lib/ployz, and the link to ~/.local/bin; PLOYZ_PREFIX
+# replaces ~/.local.
 #
 # The key of a signed release is kept, and every later release must have its signature.
 #
@@ -13,7 +13,8 @@
 {
 set -eu
 
-PUBLISHED_AT='' # debian/dist sets it
+PUBLISHED_AT='' # the URL of `make dist`
+MARK=.installed # in each directory that this script has made, with the checksum of its archive
 
 refuse() {
 	printf 'install.sh: %s\n' "$1" >&2
@@ -38,7 +39,7 @@ fetch() { # fetch NAME
 	case $release in
 	*://*) download "$release/$1" "$work/$1" ;;
 	*) cp -- "$release/$1" "$work/$1" ;;
-	esac || refuse "cannot get $release/$1, so nothing was changed; check the address, and repeat the command"
+	esac || refuse "cannot get $release/$1, so nothing was changed; check the address and the free space"
 }
 
 checksum_of() { # checksum_of FILE
@@ -76,11 +77,11 @@ check_signature() {
 	fi
 	has gpgv || has sqv || refuse 'cannot verify the release: there is neither gpgv nor sqv; install GnuPG'
 	fetch SHA256SUMS.asc
+	fetch_listed ployz.gpg
 	if [ -e "$kept_key" ]; then
 		is_signed_by "$kept_key" ||
 			refuse "cannot use the release: the key of the installed one has not signed it; if you trust it, delete $kept_key"
 	else
-		fetch_listed ployz.gpg
 		is_signed_by "$work/ployz.gpg" ||
 			refuse "cannot use the release: its signature is wrong ($(tail -n 1 "$work/verdict")); ask its publisher"
 	fi
@@ -103,68 +104,96 @@ choose_platform() {
 
 choose_release() { # choose_release [RELEASE]
 	[ $# -le 1 ] || refuse 'cannot use more than one argument; run `sh install.sh [URL or DIRECTORY]`'
-	release=${1:-$PUBLISHED_AT}
-	[ -n "$release" ] || [ "${0##*/}" != install.sh ] || release=$(dirname -- "$0")
+	release=$PUBLISHED_AT
+	if [ "${0##*/}" = install.sh ] && grep -qs ' ployzctl-' "${0%install.sh}SHA256SUMS"; then
+		release=$(dirname -- "$0")
+	fi
+	release=${1:-$release}
 	[ -n "$release" ] || refuse "cannot find the release: this script names none; end the command with \`| sh -s URL\`"
 	release=${release%/}
 }
 
-# Sets $previous to the directory of the installed client, if there is one.
-find_previous() {
-	previous=
-	[ -e "$link" ] || [ -L "$link" ] || return 0
-	target=$(readlink "$link") || target=
+choose_prefix() {
+	prefix=${PLOYZ_PREFIX:-$HOME/.local}
+	case $prefix in
+	\~* | *:*) refuse "cannot install in $prefix: it has a colon, or begins with a tilde; set PLOYZ_PREFIX to a plain path" ;;
+	esac
+	mkdir -p -- "$prefix/bin" "$prefix/lib/ployz" && [ -w "$prefix/bin" ] && [ -w "$prefix/lib/ployz" ] ||
+		refuse "cannot install in $prefix; set PLOYZ_PREFIX to a directory that you can write"
+	prefix=$(CDPATH='' cd -- "$prefix" && pwd)
+}
+
+# Prints the name of the directory in $clients to which the link leads, or nothing.
+linked_client() {
+	target=$(readlink "$link") || return 0
 	case $target in
-	"$clients"/*) previous=${target%/*} ;;
-	*) refuse "cannot replace $link: this script has not made it; remove it, or set PLOYZ_PREFIX" ;;
+	*/lib/ployz/ployzctl-*/*) target=${target%/*} && echo "${target##*/}" ;;
 	esac
 }
 
-unpack() {
-	archive=$(listed "ployzctl-[0-9][0-9a-z.+~]*-linux-$architecture\\.tar\\.gz") ||
-		refuse "cannot install from $release: it has no client for $architecture; take another release"
-	name=${archive%.tar.gz}
-	fetch_listed "$archive"
-	tar -xzf "$work/$archive" -C "$work" && [ -x "$work/$name/$program" ] ||
-		refuse "cannot unpack $archive, so nothing was changed; check the free space in $clients"
-	[ "$program" != ployzctl ] || "$work/$name/ployzctl" version >/dev/null ||
-		refuse "cannot run the client in $clients, so nothing was changed; set PLOYZ_PREFIX to another directory"
-}
-
-# One rename changes the client. The previous one stays, because a command may still be using its files.
-switch_link() {
-	new=$clients/$name.${work##*.}
-	mv "$work/$name" "$new"
-	[ ! -e "$work/ployz.gpg" ] || mv "$work/ployz.gpg" "$kept_key"
-	sync
-	ln -s "$new/$program" "$link.${work##*.}"
-	mv -f "$link.${work##*.}" "$link"
-	for directory in "$clients"/ployzctl-*; do
-		[ "$directory" = "$new" ] || [ "$directory" = "$previous" ] || rm -rf "$directory"
+# Sets $outdated to the names of the earlier clients. The linked one is not among them, because a running command may
+# still need its files. Nor is one that a second installer adds after this call.
+find_outdated() {
+	outdated=
+	for mark in "$clients"/ployzctl-*/"$MARK"; do
+		directory=${mark%/*}
+		[ ! -e "$mark" ] || [ "${directory##*/}" = "$(linked_client)" ] || outdated="$outdated ${directory##*/}"
 	done
 }
 
-report() {
-	echo "installed $name as $link, after checking its $verified"
-	found=$(command -v ployzctl) || found=
-	[ "$found" = "$link" ] || echo "to use it, add this line to your shell's profile: export PATH=\"$prefix/bin:\$PATH\""
+choose_archive() {
+	archive=$(listed "ployzctl-[0-9][0-9a-z.+~]*-linux-$architecture\\.tar\\.gz") ||
+		refuse "cannot install from $release: it has no client for $architecture; take another release"
+	name=${archive%.tar.gz}
+}
+
+is_installed() {
+	[ -x "$link" ] && grep -qsxF "$(grep -F "  $archive" "$work/SHA256SUMS")" "$clients/$(linked_client)/$MARK"
+}
+
+unpack() {
+	fetch_listed "$archive"
+	tar -xzf "$work/$archive" -C "$work" && [ -x "$work/$name/$program" ] &&
+		grep -F "  $archive" "$work/SHA256SUMS" >"$work/$name/$MARK" ||
+		refuse "cannot unpack $archive, so nothing was changed; check the free space in $clients"
+	[ "$program" != ployzctl ] || "$work/$name/ployzctl" version >/dev/null ||
+		refuse "cannot run the client in $clients, so nothing was changed; set PLOYZ_PREFIX to another directory"
+	sync
+}
+
+# The link is replaced by a rename, so it always leads to a whole client.
+switch_link() {
+	mv "$work/$name" "$clients/$name.$suffix"
+	ln -s "$clients/$name.$suffix/$program" "$link.$suffix"
+	mv -f "$link.$suffix" "$link"
+	for directory in $outdated; do
+		[ "$directory" = "$(linked_client)" ] || rm -rf "${clients:?}/$directory"
+	done
 }
 
 choose_release "$@"
 choose_platform
-prefix=${PLOYZ_PREFIX:-$HOME/.local}
-mkdir -p -- "$prefix/bin" "$prefix/lib/ployz" ||
-	refuse "cannot install in $prefix; set PLOYZ_PREFIX to a directory that you can write"
-prefix=$(CDPATH='' cd -- "$prefix" && pwd)
+choose_prefix
 clients=$prefix/lib/ployz link=$prefix/bin/ployzctl
 kept_key=$clients/ployz.gpg verified=checksum
-find_previous
+if [ -e "$link" ] || [ -L "$link" ]; then
+	[ -n "$(linked_client)" ] || refuse "cannot replace $link: this script has not made it; remove it, or set PLOYZ_PREFIX"
+fi
+find_outdated
 work=$(mktemp -d "$clients/download.XXXXXX")
-trap 'rm -rf "$work"' EXIT
+suffix=${work##*.}
+trap 'rm -rf "$work" "$link.$suffix"' EXIT
 trap 'exit 1' HUP INT TERM
 fetch SHA256SUMS
 check_signature
-unpack
-switch_link
-report
+choose_archive
+if is_installed; then
+	echo "$name is already installed as $link"
+else
+	unpack
+	switch_link
+	echo "installed $name as $link, after checking its $verified"
+fi
+[ ! -e "$work/ployz.gpg" ] || mv "$work/ployz.gpg" "$kept_key"
+[ "$(command -v ployzctl)" = "$link" ] || echo "to use it, add this line to your shell's profile: export PATH=\"$prefix/bin:\$PATH\""
 }

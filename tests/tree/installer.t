@@ -80,9 +80,23 @@ for version in 1.0 1.1 1.2; do
 	publish $version
 	run install_line
 done
+run install_line
+like "$code $out" '^0 .*already installed' 'a repetition keeps the installed client'
 is "$("$link")" 'client 1.2 amd64' 'the same line upgrades it'
 is "$(find "$clients" -mindepth 1 -maxdepth 1 -printf '%f\n' | cut -d - -f 2 | sort | xargs)" '1.1 1.2' \
 	'only the previous version stays beside it'
+
+publish 1.2.1
+mkdir "$clients/ployzctl-0.9-linux-amd64"
+ln -s .local "$home/other"
+as_user env PLOYZ_PREFIX="$home/other" sh "$www/install.sh" >"$work/first" &
+first=$!
+ok 'two installers may run at once' install_line
+wait $first
+is $? 0 '  also through another path to the prefix'
+is "$("$link")" 'client 1.2.1 amd64' '  and leave a client'
+ok 'a directory of the user stays' rmdir "$clients/ployzctl-0.9-linux-amd64"
+refuses 'a prefix that cannot be in PATH' colon as_user env PLOYZ_PREFIX="$home/a:b" sh "$www/install.sh"
 
 publish 1.3
 before=$(state)
@@ -128,19 +142,20 @@ is "$("$link")" 'client 1.5 amd64' 'its next step works'
 
 platform Darwin arm64
 publish 1.6
-cp debian/install.sh "$www"
-run as_user sh "$www/install.sh"
-is "$("$link")" 'launcher 1.6 arm64' 'a Mac gets the launcher, here from the directory of the script'
+cp -r "$www" "$work/downloaded"
+publish 1.7
+run as_user sh "$work/downloaded/install.sh"
+is "$("$link")" 'launcher 1.6 arm64' 'a Mac gets the launcher, here from the release beside the script'
 platform Linux riscv64
 refuses 'another architecture' riscv64 as_user sh "$www/install.sh"
 
 rm "$work/bin/uname"
-for applet in uname gzip sh wget sha256sum tar sed grep cut mkdir mktemp readlink rm mv ln sync; do
+for applet in uname gzip sh wget sha256sum tar sed grep cut mkdir mktemp dirname readlink rm mv ln sync; do
 	ln -s "$(command -v busybox)" "$work/bin/$applet"
 done
 user_path=$work/bin
 run as_user sh "$www/install.sh" "$url/"
-like "$("$link")" '^client 1.6 ' "busybox's shell and tools suffice" || diag "$err"
+like "$("$link")" '^client 1.7 ' "busybox's shell and tools suffice" || diag "$err"
 
 ln -sf /bin/true "$link"
 refuses 'a link of the user' 'has not made it' as_user sh "$www/install.sh"
