@@ -8,12 +8,13 @@ permissions:
   contents: read
 
 jobs:
-  # The tests and the build need namespaces and an engine, which needs a file system that is no overlay.
+  # --privileged permits namespaces. The tests' own engines need the volume, which is no overlay, and the host's top
+  # cgroup: that of a container has processes, so it cannot pass controllers on.
   check:
     runs-on: ubuntu-24.04
     container:
       image: debian:13
-      options: --privileged --init --volume /var/tmp
+      options: --privileged --init --cgroupns host --volume /var/tmp
     steps:
       - run: apt-get update && apt-get install -y git make
       - uses: actions/checkout@v4
