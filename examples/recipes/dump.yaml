@@ -5,9 +5,13 @@ services:
   dump:
     image: postgres:17 # the same as that of db
     command: sh -c 'pg_dump --format custom --file /dumps/new && mv /dumps/new /dumps/shop.dump'
-    environment: {PGHOST: db, PGUSER: postgres, PGPASSWORD: "${DB_PASSWORD:?}"}
+    environment:
+      PGHOST: db
+      PGUSER: postgres
+      PGPASSWORD: ${DB_PASSWORD:?}
+      PGDATABASE: postgres # the database of your application; only this one is dumped
     volumes: ["dumps:/dumps"]
-    tmpfs: [/var/lib/postgresql/data] # the image's VOLUME
+    tmpfs: [/var/lib/postgresql/data] # so that the image's VOLUME does not count as data
     x-ployz:
       schedule: {cron: "30 1 * * *", timeout: 45m}
 volumes:

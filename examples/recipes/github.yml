@@ -11,7 +11,7 @@ concurrency: deploy-${{ github.event.number }}
 
 jobs:
   deploy:
-    # A pull request from a fork gets no secrets.
+    # A pull request from a fork is skipped, because it gets no secrets.
     if: github.event_name == 'push' || github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
     environment: ${{ github.event_name == 'push' && 'production' || 'preview' }}

@@ -17,8 +17,8 @@ in_shop() { # in_shop SCRIPT
 	ann sh -ec "PATH=\$HOME/.local/bin:\$PATH; cd shop; $1"
 }
 
-# step NAME [VARIABLE=VALUE…]: runs that step of the workflow in the runner's checkout. A name below localhost
-# gets its certificate from the cluster's own CA.
+# step NAME [VARIABLE=VALUE…]: runs that step of the workflow in the runner's checkout. It replaces the previews'
+# domain with localhost, whose names get their certificates from the cluster's own CA.
 step() {
 	script=$(sed -n "/- name: $1\$/,/^\$/p" "$RECIPES/github.yml" | sed '1,/run: |/d; s/preview.example.com/localhost/')
 	[ -n "$script" ] || bail "the workflow has no step $1"
@@ -46,6 +46,21 @@ page() { # page HOST
 
 preview() { # preview [CURL-OPTION…]
 	outside curl -sS --fail --insecure --noproxy '*' --max-time 20 --connect-to ::10.9.0.1:443 "$@" https://pr-7.localhost/ 2>&1
+}
+
+# merge FILE…: the project's Compose file gets the keys of these recipes.
+merge() {
+	printf 'name: shop\ninclude: [{path: [project.yaml%s]}]\n' "$(printf ', %s' "$@")" >"$home/shop/compose.yaml"
+}
+
+restore() { # restore TABLE
+	in_shop "$(commands 'A nightly dump' 2 | sed "s/ orders / $1 /")"
+}
+
+rows() { # rows TABLE…: prints the number of rows of each.
+	for table; do
+		sql "SELECT count(*) FROM $table"
+	done | xargs
 }
 
 sql() {
@@ -76,14 +91,12 @@ END
 on m4 usermod --append --groups docker ann
 on m4 useradd --groups docker runner
 
-# The image of the feed reader stands for postgres:17.
 mkdir "$home/shop"
-cp $RECIPES/*.yaml /bin/busybox "$home/shop"
+cp $RECIPES/*.yaml $RECIPES/restore-table /bin/busybox "$home/shop"
 echo first >"$home/shop/index.html"
 echo DB_PASSWORD=secret >"$home/shop/.env"
 printf 'FROM scratch\nCOPY busybox index.html /www/\n' >"$home/shop/Dockerfile"
-cat >"$home/shop/compose.yaml" <<'END'
-name: shop
+cat >"$home/shop/project.yaml" <<'END'
 services:
   web:
     build: .
@@ -103,11 +116,13 @@ services:
 volumes:
   data:
 END
+merge home.yaml
 on m4 chown -R ann: /home/ann/shop
 
 # --- the home server
 
 ok_or_bail 'the machine at home joins' in_shop "$(commands 'A home server' 1)"
+# The image of the feed reader stands for postgres:17.
 on m2 docker import --change 'ENV PATH=/usr/bin' - postgres:17 <"$(examples/feeds/image --tar)" >"$work/out" || bail 'm2 takes no image'
 ok_or_bail 'the project is deployed' in_shop "$(commands 'A home server' 2)"
 is "$(page shop.example.com)" first 'the rented machine serves it'
@@ -119,14 +134,21 @@ ok '  without a problem' within 120 ctl doctor
 
 # --- the dump
 
-sql "CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE notes (id int); INSERT INTO orders VALUES (1), (2)" >/dev/null
+sql 'CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2);
+	CREATE TABLE items (id int REFERENCES orders ON DELETE CASCADE);
+	CREATE SCHEMA archive; CREATE TABLE archive.orders AS SELECT 9;
+	CREATE TABLE events (id int) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF events DEFAULT;
+	INSERT INTO events VALUES (1)' >/dev/null
+merge home.yaml dump.yaml
 ok_or_bail 'the job makes a dump' in_shop "$(commands 'A nightly dump' 1)"
-sql 'DELETE FROM orders WHERE id = 1; INSERT INTO notes VALUES (7)' >/dev/null
-ok 'one table is restored' in_shop "$(commands 'A nightly dump' 2)"
-is "$(sql 'SELECT count(*) FROM orders') $(sql 'SELECT id FROM notes')" '2 7' '  and the other one keeps its new row'
-ctl exec shop/db -- sh -c 'echo "SELECT 1/0;" >/tmp/orders.sql'
-in_shop "$(commands 'A nightly dump' 2 | tail -n 1)" >"$work/out" 2>&1
-is "$(sql 'SELECT count(*) FROM orders')" 2 'a restore that fails changes nothing'
+sql 'DELETE FROM orders WHERE id = 1; INSERT INTO items VALUES (2)' >/dev/null
+ok 'one table is restored' restore orders
+is "$(rows orders items archive.orders)" '2 1 1' '  and the others keep their rows'
+run restore events
+like "$code $(rows events) $err" '^1 1 cannot restore events' 'a partitioned table is refused'
+sql 'ALTER TABLE orders ADD CONSTRAINT late CHECK (id > 1) NOT VALID; INSERT INTO orders VALUES (3)' >/dev/null
+run restore orders
+is "$code $(rows orders)" '3 3' 'a restore that fails changes nothing'
 
 # --- GitHub Actions
 
@@ -149,5 +171,7 @@ unlike "$(ctl volume ls)" pr-7 '  with its volumes'
 
 ok_or_bail 'the job of a push connects' new_runner production.conf second
 ok 'it deploys without .env' step Deploy
-is "$(page shop.example.com) $(sql 'SELECT count(*) FROM orders')" 'second 2' '  and the new code has the data'
+is "$(page shop.example.com) $(rows orders)" 'second 3' '  and the new code has the data'
+ok '  and the dump' ctl schedule run shop/dump
+is "$(on m1 docker ps --quiet)" '' '  and still runs at home'
 done_testing
