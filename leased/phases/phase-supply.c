@@ -7,6 +7,8 @@
 
 /* A longer copy of a spare continues without the rollout, so that a rollback gets the lease. */
 #define SPARES_USEC (10 * 1000000ull)
+/* The command that repairs one namespace may have others to repair, whose sites are down. */
+#define REPAIR_SPARES_USEC 1000000ull
 
 /* Returns why the machine does not get the image that it was asked to copy, or NULL. */
 static const char *failure_of(const struct rollout *r, const struct participant *p)
@@ -97,11 +99,13 @@ static bool supply(struct rollout *r, struct participant *p, const struct head_s
 static bool poll_spare(struct rollout *r, struct participant *p, const struct plan_image *spare)
 {
 	const struct agent_prepared *prepared = p->rpc.answer;
+	const uint64_t limit_usec =
+		operation_has(r->request->verb, TRAIT_REPAIRS) ? REPAIR_SPARES_USEC : SPARES_USEC;
 
 	if (prepared && prepared->state == PREPARED_READY) {
 		rollout_note(r, "machine %s has a spare copy of the image of service %s",
 			     p->machine, spare->service);
-	} else if (prepared && r->now_usec - r->phase_usec >= SPARES_USEC) {
+	} else if (prepared && r->now_usec - r->phase_usec >= limit_usec) {
 		rollout_note(
 			r,
 			"machine %s continues to copy the image of service %s; `ployzctl doctor` "

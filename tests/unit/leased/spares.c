@@ -30,8 +30,17 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD, .plan = SPARE },
 	  COMMITTED
 	  "< m2 prepare {\"state\":\"pulling\"}\n"
+	  "tick 1\n"
+	  "< m2 prepare {\"state\":\"pulling\"}\n"
 	  "= supply\n"
-	  "tick 10\n"
+	  "tick 9\n"
+	  "< m2 prepare {\"state\":\"pulling\"}\n"
+	  "notes machine m2 continues to copy\n"
+	  "= release" },
+	{ "a repair does not keep the next namespace waiting for it",
+	  { .manifest = WEB, .head = HEAD, .plan = SPARE, .relocation = "{\"from\":[\"m4\"],\"heal\":true}" },
+	  COMMITTED
+	  "tick 1\n"
 	  "< m2 prepare {\"state\":\"pulling\"}\n"
 	  "notes machine m2 continues to copy\n"
 	  "= release" },
