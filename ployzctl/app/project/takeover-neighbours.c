@@ -116,9 +116,13 @@ static void add_steps(char ***lines, const struct project *project, const struct
 	if (has_port(proxy, HTTPS_PORT))
 		add_line(lines, "       " MOVED_HTTPS ":443");
 	if (proxy->directory)
-		add_line(lines, "  4. Run `docker compose up -d` in %s.", proxy->directory);
+		add_line(lines,
+			 "  4. Run `docker compose up -d` in %s, which interrupts its sites.",
+			 proxy->directory);
 	else
-		add_line(lines, "  4. Create its container again.");
+		add_line(lines, "  4. Create its container again, which interrupts its sites.");
+	add_line(lines, "When all its hosts have routes, remove the lines of step 1, restart those "
+			"daemons, and stop the proxy.");
 	if (!has_http_routes(project->manifest))
 		add_line(lines, "In this project, " NEXT_ROUTES ".");
 }

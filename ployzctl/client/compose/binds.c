@@ -316,8 +316,8 @@ static void warn_of_folders(const struct mounting *m)
 	if (first)
 		compose_warn(
 			c, first,
-			"files that you put into %s never reach the service, and its files never "
-			"appear there; copy them, as in `ployzctl cp FILE %s`",
+			"files that you put into %s after the deploy never reach the service, and "
+			"its new files never appear there; copy them, as in `ployzctl cp FILE %s`",
 			compose_enumerate(c, m->folders), word);
 }
 
