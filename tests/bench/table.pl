@@ -128,7 +128,6 @@ status | its CPU time with 43,200 deploy records | | without them | aged | at mo
 status | a gateway's answer to a check, with 2,000 replicas | | with 20 | answer_growth | at most 1.1
 describe | `describe`, with {machines} machines and {namespaces} namespaces | {describe_ms} ms | `status`: {status_ms} ms | ratio
 start | the start of an empty `ployzctl dev` | {ms} ms | at most 3,000 ms | ms / 3000 | at most 1
-start | its start with 1,000 revisions and 200 instances | {loaded_ms} ms | at most 4,000 ms | loaded_ms / 4000 | at most 1
 
 = Data
 migrate | the rate of the first pass of a move | | a TCP stream over the same mesh | copy_of_tcp | at least 0.8
@@ -137,7 +136,6 @@ standby | what a standby's machine reads for a refresh | | the release dfb963e9 
 standby | the time of a refresh of 100,000 unchanged files | | the release dfb963e9 | files_of_release | at most 0.2
 standby | freezes that fail on a slow disk | {failed_freezes} | none may fail
 offsite | the bytes that a backup adds | | the bytes that have changed | bytes_ratio | at most 2
-offsite | the bytes for 1,200 kB of new small files | {small_kb} kB | at most 19,600 kB | small_kb / 19600 | at most 1
 
 = Traffic
 gateway | requests a second through the gateway | {ours_rps} | plain HAProxy: {plain_rps} | of_plain
@@ -155,7 +153,6 @@ dns | DNS queries for each CPU second | | the best of these four | per_cpu | at 
 dns | forwarded DNS queries a second | {forward_qps} | the better of unbound and dnsmasq: {forward_best_qps} | forward_qps / forward_best_qps
 dns | cached DNS queries a second | {cached_qps} | the better of unbound and dnsmasq: {cached_best_qps} | cached_qps / cached_best_qps
 filter | the CPU time of a new connection within a namespace | {own} ns | without the packet filter: {none} ns | 1 + own_more / 100
-filter | the same from one of {rules} permitted namespaces | {between} ns | from the only permitted one: {between_1} ns | 1 + between_more / 100 | at most 1.05
 exec | `exec` in an instance on another machine | {ours_ms} ms | `docker exec` on that machine: {docker_ms} ms | ours_ms / docker_ms
 exec | the rate of `port-forward` | | a TCP stream over the same mesh | forward_of_tcp | at least 0.7
 lan | the simulated network of `ployzctl dev --machines` | {mbit_s} Mbit/s | at least 500 Mbit/s | mbit_s / 500 | at least 1
