@@ -18,7 +18,7 @@ is_answered() {
 	to=$(on "$4" cat /etc/ployz/credentials/machine)
 	nsenter --target "$(lab_pid "$1/init")" --net unshare --mount \
 		sh -c 'mount --bind "$0/etc/passwd" /etc/passwd && exec bus "$@"' "$(lab_root "$1")" nats://127.0.0.1:422 \
-		"$2:$password" request "${3%%<*}$to${3#*>}" '[]' 5 >"$work/answer" 2>&1
+		"$2:$password" request "${3%%<*}$to${3#*>}" '[]' 30 >"$work/answer" 2>&1
 	cat "$work/answer"
 	grep -q '^{"error"' "$work/answer"
 }
