@@ -52,7 +52,7 @@ ctl() {
 	ann /home/ann/.local/bin/ployzctl "$@"
 }
 
-# The workstation knows no host's key.
+# The workstation knows no host's key. The link ~/client is relative, because tests also follow it from outside.
 workstation_start() {
 	server m4 12
 	give_ipv6 m4
@@ -60,7 +60,7 @@ workstation_start() {
 	rm "$(lab_root m4)/etc/ssh/ssh_known_hosts"
 	on m4 useradd --create-home ann && ann ssh-keygen -q -t ed25519 -N '' -f /home/ann/.ssh/id_ed25519 &&
 		cp -r "$BUILD/dist" "$home/release" && ann sh release/install.sh >/dev/null &&
-		ann ln -s "$(dirname "$(readlink "$home/.local/bin/ployzctl")")" client ||
+		ann ln -sr "$(dirname "$(readlink "$home/.local/bin/ployzctl")")" client ||
 		bail 'cannot set the workstation up'
 }
 
