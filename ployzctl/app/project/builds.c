@@ -454,9 +454,14 @@ static int visit(struct building *b, const char *name)
 	return 0;
 }
 
+static bool has_builds(const struct project *project)
+{
+	return node_item(project->compose.builds, 0) != NULL;
+}
+
 void builds_begin(struct project *project)
 {
-	if (project->builder || !node_item(project->compose.builds, 0))
+	if (project->builder || !has_builds(project))
 		return;
 	answers_ask(project->ctl, &project->platform, SUBJECT_AGENT_LIST, project->ctl->machine,
 		    &(struct agent_list){ .command.ns = project->manifest->ns }, CHANGE_USEC);
@@ -477,11 +482,12 @@ int builds_run(struct project *project, bool always)
 							.always = always };
 	int code = 0;
 
+	/* A takeover may have removed every build since builds_begin(). */
+	if (!has_builds(project))
+		return 0;
 	builds_begin(project);
 	b.builder = project->builder;
-	if (b.builder)
-		code = builder_open(b.builder, project->ctl)
-			       ?: find_platform(&b, &project->platform);
+	code = builder_open(b.builder, project->ctl) ?: find_platform(&b, &project->platform);
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++)
 		code = visit(&b, project->manifest->services[i].name);
 	return code;
