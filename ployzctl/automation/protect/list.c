@@ -18,7 +18,8 @@ static const struct codec_field protect_item_fields[] = {
 };
 static const struct codec_schema protect_item_schema = SCHEMA(protect_item);
 static const struct codec_field protect_list_fields[] = {
-	FIELD_LIST(struct protect_list, items, n_items, CODEC_LIST, &protect_item_schema),
+	FIELD_LIST(struct protect_list, items, n_items, CODEC_LIST, &protect_item_schema,
+		   .flags = CODEC_REQUIRED),
 	FIELD_END,
 };
 const struct codec_schema protect_list_schema = SCHEMA(protect_list);

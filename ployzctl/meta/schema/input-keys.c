@@ -74,7 +74,8 @@ static const struct input_key keys[] = {
 	  ITEMS("^" WORD ":(host-gateway|[0-9A-Fa-f:.]+)$") },
 	{ "service", "devices",
 	  "devices of the machine, as HOST[:CONTAINER[:PERMISSIONS]] or a CDI name",
-	  ITEMS("^(/[^:]+(:/[^:]+(:[rwm]{1,3})?)?|" WORD "/" WORD "=[A-Za-z0-9._:-]+)$") },
+	  ITEMS("^(/[^:]+(:/[^:]+(:[rwm]{1,3})?)?|" WORD "/" WORD
+		"=[A-Za-z0-9._:-]*[A-Za-z0-9])$") },
 	{ "service", "group_add", "supplementary groups of the process", ITEMS("^" WORD "$") },
 	{ "service", "expand", "keys of `env` whose values replace $(KEY) in commands", NULL },
 	{ "service", "depends_on_start", "services of `depends_on` to wait for at most 30 s",
