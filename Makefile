@@ -65,6 +65,9 @@ PKG_CFLAGS := $(shell $(PKG_CONFIG) --cflags $(PACKAGES) 2>/dev/null)
 PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PACKAGES) 2>/dev/null)
 endif
 
+# The language is C23. The GCC and the clang of Debian 12 know it only by the name of its draft.
+DRAFT_STANDARD := -std=gnu2x
+STANDARD := $(shell $(CC) -std=gnu23 -E -x c /dev/null >/dev/null 2>&1 && echo -std=gnu23 || echo $(DRAFT_STANDARD))
 WARNINGS := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Wformat=2 -Wpointer-arith -Wundef -Werror
 HARDENING := $(if $(SAN),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
 CFLAGS ?= -O2 -g
@@ -72,7 +75,7 @@ CFLAGS ?= -O2 -g
 # reports the trap.
 SANITIZE := $(if $(SAN),-fsanitize=$(SAN) $(if $(filter address,$(subst $(comma), ,$(SAN))),\
 	-fsanitize-undefined-trap-on-error,-fno-sanitize-recover=all) -fno-omit-frame-pointer)
-override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDENING) $(SANITIZE)
+override CFLAGS += $(STANDARD) $(WARNINGS) $(HARDENING) $(SANITIZE)
 override CPPFLAGS += -I. -D_GNU_SOURCE -DPLOYZ_VERSION='"$(VERSION)"' $(PKG_CFLAGS) -MMD -MP
 override LDFLAGS += -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed $(if $(SAN),-fsanitize=$(SAN))
 # Packed relocations save each daemon about 90 kB of memory. The linker of Debian 12 has them only for x86.
@@ -207,10 +210,10 @@ $(BUILD)/tool/linger: LIBS += -lnettle
 # Linked statically, because its image contains no libraries and no loader.
 $(BUILD)/tool/testsvc: tests/tool/testsvc.c tests/tool/wire.h
 	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) -I. -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
+	$(call say,LD,$@)$(CC) -I. $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
 $(BUILD)/tests/lib/rivals/service: tests/lib/rivals/service.c
 	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) -std=gnu11 -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
+	$(call say,LD,$@)$(CC) $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
 
 # tests/unit/fuzz/NAME.c is a libFuzzer target; tests/unit/fuzz/DAEMON-NAME.c may use that daemon's files, in which main is
 # renamed. clang builds them in a separate directory, with sanitizers. A function that a target defines, such as a fake
@@ -218,7 +221,7 @@ $(BUILD)/tests/lib/rivals/service: tests/lib/rivals/service.c
 FUZZ := $(BUILD)/fuzz
 FUZZERS := $(patsubst tests/unit/fuzz/%.c,$(FUZZ)/%,$(wildcard tests/unit/fuzz/*.c))
 FUZZ_SAN := address,undefined
-FUZZ_CFLAGS := -std=gnu11 $(WARNINGS) -O2 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,$(FUZZ_SAN) \
+FUZZ_CFLAGS := $(DRAFT_STANDARD) $(WARNINGS) -O2 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,$(FUZZ_SAN) \
 	-fno-sanitize-recover=all -fprofile-instr-generate -fcoverage-mapping
 
 fuzzers: $(FUZZERS)
@@ -309,7 +312,7 @@ lint-new:
 	@$(MAKE) --no-print-directory lint ANALYZER_NODES=20000 CHECKS='new $(CHECKS)'
 
 # $(CPPFLAGS) contains nested quotes (-D…='"…"'), which are preserved only if it is passed in the environment.
-lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) -std=gnu11
+lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) $(DRAFT_STANDARD)
 lint-files:
 	@tests/lint $(CHECKS) $(FILES)
 
