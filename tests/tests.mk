@@ -94,15 +94,12 @@ need-proxies:
 	@$(PACKAGES_FOR) compose https
 	@tests/setup/conda $(BUILD)/proxies caddy traefik
 
-need-node:
-	@tests/setup/conda $(BUILD)/node nodejs=22
+need-mcp-clients:
+	@tests/setup/npm tests/cluster/agents $(BUILD)/clients
 
-need-mcp-clients: need-node
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/agents $(BUILD)/clients
-
-need-browser: need-node
+need-browser:
 	@$(PACKAGES_FOR) browser
-	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/cluster/ui $(BUILD)/browser
+	@tests/setup/npm tests/cluster/ui $(BUILD)/browser
 
 need-kernel: need-system
 	@$(PACKAGES_FOR) kernel

@@ -8,7 +8,7 @@
 . tests/lib/apart.sh
 
 need_wireguard
-export PATH="$BUILD/node/bin:$PATH" NODE_PATH="$BUILD/clients/node_modules"
+export NODE_PATH="$BUILD/clients/node_modules"
 [ -e "$BUILD/clients/complete" ] || bail 'cannot find the clients; run `make check-agents`'
 apart "$0"
 . tests/cluster/volumes/service.sh

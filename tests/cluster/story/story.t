@@ -123,7 +123,7 @@ turn_off m3
 ok 'the chat gets the loss' within 120 chat_has 'problem: sites .*board.example.* are down.*cause: machine m3 does not answer'
 shown doctor-lost 1 doctor
 like "$text" '^sites [^ ]*example.* are down.*failover m3.*branch staging is down.*without a ready replica: services board/web' '  the sites come first, then the branch, and the services that are down'
-PATH=$BUILD/node/bin:$PATH HOME=$work PLOYZ_DIR=$lab/m1 NODE_PATH=$BUILD/browser/node_modules \
+HOME=$work PLOYZ_DIR=$lab/m1 NODE_PATH=$BUILD/browser/node_modules \
 	node tests/cluster/story/pictures.mjs "$kept" >"$work/page" 2>&1
 like "$(cat "$work/page")" '^harms harm-site.* harm-branch$' 'the page has the same order'
 like "$(cat "$work/page")" '^links https://board.example/' '  links to the sites'

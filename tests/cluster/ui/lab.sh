@@ -15,7 +15,7 @@ lab=$ENGINE_TMPDIR/lab
 export LAB_ENGINE=docker DOCKER_HOST="unix://$lab/m1/run/docker.sock"
 
 drive() {
-	PATH=$BUILD/node/bin:$PATH HOME=$work WORK=$work PLOYZ_DIR=$lab GATEWAY=$(address m2) \
+	HOME=$work WORK=$work PLOYZ_DIR=$lab GATEWAY=$(address m2) \
 		NODE_PATH=$BUILD/browser/node_modules node "tests/cluster/ui/$1"
 }
 
