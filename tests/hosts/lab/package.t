@@ -15,6 +15,8 @@ dpkg-deb --extract "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$work/root"
 is "$(cat "$work/root/usr/share/doc/ployz/carried/nats-servers")" "$(cd "$work/root/usr/lib/ployz" && for server in nats-server*; do
 	echo "$server $("./$server" --version | sed 's/.* v//') $(sha256sum <"$server" | cut -d ' ' -f 1)"
 done)" 'it records the version and checksum of each nats-server'
+is "$(readelf --dynamic "$work/root/usr/bin/ployzctl" | grep -oE 'R(UN)?PATH')" RUNPATH \
+	"the loader's options take precedence over the path of its libraries"
 like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
