@@ -5,6 +5,7 @@
 #define ANSWER_USEC (3 * 1000000ULL)
 #define REPEAT_USEC 100000ULL
 #define TIMEOUT_USEC (20 * 1000000ULL) /* without any progress */
+#define GENERATION_USEC (10 * 1000000ULL)
 #define LINES_MAX 10
 
 struct confirming {
@@ -185,4 +186,36 @@ void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 		poll_gateways(&c, ANSWER_USEC);
 	for (char **lack = c.lacks; lack && *lack; lack++)
 		terminal_line(stderr, "warning: a balancer may still use %s; " NEXT_STATUS, *lack);
+}
+
+static bool is_behind(struct ployzctl *ctl, const char *machine, int64_t generation)
+{
+	_cleanup_(route_list_freep) struct route_list *list = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct routes_request request = { .brief = true };
+
+	/* Waiting does not help a machine that is down. */
+	if (await_machine(ctl, SUBJECT_ROUTED_ROUTES, machine, &request, ANSWER_USEC, (void *)&list,
+			  &failure) < 0)
+		return false;
+	return list->applied.generation < generation;
+}
+
+void confirm_generation(struct ployzctl *ctl, const char *machine, int64_t generation)
+{
+	const uint64_t deadline_usec = boot_now_usec() + GENERATION_USEC;
+
+	while (is_behind(ctl, machine, generation)) {
+		if (boot_now_usec() >= deadline_usec) {
+			terminal_line(
+				stderr,
+				"warning: the gateway of machine %s does not follow the moved "
+				"store, and may keep listening; after the removal, run `ployzctl "
+				"uninit` there",
+				machine);
+			return;
+		}
+		if (await_pause(ctl, REPEAT_USEC) < 0)
+			return;
+	}
 }

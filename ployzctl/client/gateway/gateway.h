@@ -35,6 +35,9 @@ int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent e
 int confirm_settings(struct ployzctl *ctl, int64_t sequence);
 /* Warns of each way in which visitors may still come to these draining machines. */
 void confirm_leaving(struct ployzctl *ctl, char *const *machines);
+/* Waits until the gateway of this machine, which is about to be removed, reads this generation of
+ * the store. A gateway that is behind loses the store with the removal, and never learns of it. */
+void confirm_generation(struct ployzctl *ctl, const char *machine, int64_t generation);
 
 /* --- obtain.c */
 

@@ -1,5 +1,6 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/client/deploy/spares.h"
+#include "ployzctl/client/gateway/gateway.h"
 #include "ployzctl/client/gateway/hosts.h"
 #include "ployzctl/client/quorum/quorum.h"
 #include "ployzctl/cluster/machines/machines.h"
@@ -191,22 +192,31 @@ static void print_machine(const struct ployzctl *ctl, const struct snapshot *sna
 	}
 }
 
+/* Sets *ret to the quorum that the local meshd knows, if it has one. Returns like await_status().
+ */
+static int read_quorum(struct ployzctl *ctl, struct quorum **ret)
+{
+	_cleanup_json_ json_t *status = NULL;
+	const int r = await_status(ctl, ctl->local, "meshd", REQUEST_USEC, &status);
+
+	if (r >= 0)
+		codec_decode_new(&quorum_schema, json_object_get(status, "quorum"), CODEC_LENIENT,
+				 (void **)ret, NULL);
+	return r;
+}
+
 int verb_machine_inspect(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(quorum_freep) struct quorum *current = NULL;
-	_cleanup_json_ json_t *status = NULL;
 	const struct member *member;
 	int code = session_open(ctl);
 
 	if (code)
 		return code;
-	if (await_status(ctl, ctl->local, "meshd", REQUEST_USEC, &status) < 0 ||
-	    snapshot_read(ctl, &snapshot, &failure) < 0)
+	if (read_quorum(ctl, &current) < 0 || snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
-	codec_decode_new(&quorum_schema, json_object_get(status, "quorum"), CODEC_LENIENT,
-			 (void **)&current, NULL);
 	member = snapshot_member(snapshot, command->words[0]);
 	if (!member)
 		return machine_unknown(command->words[0]);
@@ -410,6 +420,14 @@ static int check_successors(struct ployzctl *ctl, char *const *with)
 	return 0;
 }
 
+static void await_gateway(struct ployzctl *ctl, const char *machine)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = NULL;
+
+	if (read_quorum(ctl, &quorum) >= 0 && quorum)
+		confirm_generation(ctl, names_id(ctl, machine) ?: machine, quorum->generation);
+}
+
 /* If the machine runs a store, that is moved off it first. */
 static int remove_member(const struct removal *removal, struct member **ret)
 {
@@ -438,6 +456,8 @@ static int remove_member(const struct removal *removal, struct member **ret)
 
 		if (code)
 			return code;
+		if (!removal->options->force)
+			await_gateway(ctl, removal->machine);
 		failure_clear(&failure);
 		r = await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, ret, &failure);
 	}
