@@ -350,6 +350,15 @@ static bool is_attached(const struct meshd *meshd)
 	       meshd->marker->generation >= meshd->tracker->note->current->generation;
 }
 
+/* The poll after a change may have passed through a store that has left since. A store that leaves
+ * advertises no others, so the bus may then know none of the remaining ones. */
+static bool is_bus_stranded(const struct tracker *tracker)
+{
+	if (!tracker->reattached)
+		return true;
+	return !tracker->note->current->unfinished && uplink_is_missing(tracker->uplink);
+}
+
 static void expire(struct tracker *tracker, uint64_t now)
 {
 	const struct quorum_note *old = tracker->note;
@@ -363,7 +372,7 @@ static void expire(struct tracker *tracker, uint64_t now)
 	note = codec_copy(&quorum_note_schema, old);
 	if (withdraw)
 		note_withdraw(note);
-	if (reattach && !tracker->reattached)
+	if (reattach && is_bus_stranded(tracker))
 		servers_restart(tracker->meshd->config, "nats");
 	note->bus_outdated &= !reattach;
 	tracker->adopted = now;

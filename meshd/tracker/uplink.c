@@ -245,6 +245,11 @@ void uplink_tick(struct uplink *uplink)
 	consider_move(uplink, accepting, uplink->link.sent_bytes - sent_bytes < IDLE_BYTES);
 }
 
+bool uplink_is_missing(const struct uplink *uplink)
+{
+	return uplink && uplink->state.n_stores > 1 && !uplink->state.used;
+}
+
 static bool is_current(const struct uplink *uplink, const struct uplink_store *store)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {

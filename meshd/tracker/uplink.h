@@ -44,6 +44,8 @@ void uplink_free(struct uplink *uplink);
 void uplink_noted(struct uplink *uplink);
 /* Call this once a second. */
 void uplink_tick(struct uplink *uplink);
+/* Whether there are several stores, and the last tick has found a link to none of them. */
+bool uplink_is_missing(const struct uplink *uplink);
 void uplink_polled(struct uplink *uplink);
 /* These write and read `served_usec`. */
 void uplink_offer(const struct uplink *uplink, struct quorum_sync *sync);
