@@ -58,7 +58,8 @@ keeps_only_standby
 case_result "an operator's prune deletes it, and a scheduled one does not" "$work/out"
 
 has_two
-disk_leave "$(volumes_dir m2)" 100
+# A copy needs 131 MiB and the reserve of 32. The superseded standby has 64 MiB, so only both together suffice.
+disk_leave "$(volumes_dir m2)" 120
 changes_and_refreshes shop m2 1
 has_count shop m2 2 >/dev/null || wrong 'its own refresh gives it up'
 refreshes other m2
