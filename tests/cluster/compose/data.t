@@ -37,7 +37,8 @@ project pg
 for PW in $(seq 16); do
 	run ployzctl deploy --plan-seq 1
 done
-ok 'a secret gets many versions' ployzctl secret set app/compose-env-pg -f Dockerfile
+echo PW=17 >values
+ok 'a secret gets many versions' ployzctl secret set app/compose-env-pg -f values
 run ployzctl restart app
 exits 0 'the one in use remains'
 like "$out$err" 'service seed runs again' 'a restart names the finished service'
