@@ -52,11 +52,11 @@ run ctl image prune --keep 1
 exits 2 'pruning needs a confirmation'
 run limited image prune --keep 1 --yes
 exits 6 'and the scope of the cluster'
-web_manifest late 1 late | sed 's,command: .*,command: [/bin/sleep\, "300"],; s/200ms/10s/' >"$work/late.yaml"
+web_manifest late 1 late | sed 's,command: .*,command: [/bin/sleep\, "300"],; s/200ms/10s/; s/:v1/:v2/' >"$work/late.yaml"
 start "$work/late.log" ployzctl --dir "$cluster_dir" deploy -f "$work/late.yaml"
 within 30 candidates_start
 run ctl image prune --keep 1 --yes
-like "$code $err" '^4 .*late has an open deploy' 'nothing is pruned during a deploy'
+like "$code $(states)" '^0 .* v2=' 'the image of an open deploy is not pruned' || diag "$out $err"
 run ctl deploy cancel "$(ctl --json deploy ls late | jq -r .deploy)"
 wait "$started"
 run ctl image prune --keep 1 --yes
