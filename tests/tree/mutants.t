@@ -95,7 +95,7 @@ int for_nobody(int a) { return a + 5000; }
 int unchecked(int a) { return a + 5000; }
 int cell(void)
 {
-	enum { false, true };
+#include <stdbool.h>
 #include "toy/cells.def"
 }
 END
