@@ -174,7 +174,7 @@ for ms in 20 40 60 80 100 120 140 160 180 200 240 300; do
 done
 
 # --- make demo
-for moment in '1  Three machines' 'ployzctl deploy' '6  m. leaves' 'machine rm' '7  m. loses' 'Ending everything'; do
+for moment in '1  Three machines' 'ployzctl deploy' '7  m. leaves' 'machine rm' '8  m. loses' 'Ending everything'; do
 	interrupted "make demo at '$moment'" "$moment" $make demo
 	isnt "$code" 0 "make demo at '$moment': exit code"
 done
