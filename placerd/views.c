@@ -26,10 +26,14 @@ void views_make(struct views *views, const struct snapshot *s, const char *own)
 {
 	views->machines = xcalloc(s->n_members + 1, sizeof(*views->machines));
 	for (size_t i = 0; i < s->n_members; i++)
-		views->machines[i] =
-			(struct machine_view){ s->members[i].member, s->members[i].error,
-					       s->members[i].probe,  s->members[i].probe_error,
-					       s->members[i].copies, &s->members[i].liveness };
+		views->machines[i] = (struct machine_view){
+			.member = s->members[i].member,
+			.record_error = s->members[i].error,
+			.probe = s->members[i].probe,
+			.probe_error = s->members[i].probe_error,
+			.copies = s->members[i].copies,
+			.liveness = &s->members[i].liveness,
+		};
 	view_namespaces(views, s, own);
 	views->routes.claims = s->claims;
 	views->routes.n_claims = s->n_claims;

@@ -44,6 +44,8 @@ static char *by_engine(_unused_ const struct placing *placing, const struct host
 
 	if (view->probe && view->probe->engine)
 		return NULL;
+	if (view->is_assumed_lost)
+		return xasprintf("it %s", host_absence(host));
 	if (view->probe && view->probe->agentd_silent)
 		state = "the state of its containers is not known";
 	else if (view->probe)

@@ -266,6 +266,11 @@ void hosts_free(struct planning *planning)
 	map_clear(&planning->image_marks, free);
 }
 
+const char *host_absence(const struct host *host)
+{
+	return host->view->is_assumed_lost ? "is lost" : "did not answer";
+}
+
 char *lost_machine(const struct planning *planning, const char *machine)
 {
 	const struct host *host = host_find(planning, machine);
@@ -273,7 +278,7 @@ char *lost_machine(const struct planning *planning, const char *machine)
 	if (!host)
 		return xasprintf("machine %s is not a member", machine);
 	if (!host->view->probe)
-		return xasprintf("machine %s did not answer", machine);
+		return xasprintf("machine %s %s", machine, host_absence(host));
 	if (!host->view->probe->engine)
 		return xasprintf("the container engine on machine %s cannot be reached", machine);
 	return NULL;

@@ -17,6 +17,7 @@ struct machine_view {
 	const char *probe_error;	    /* why the machine did not answer */
 	const struct volume_listed *copies; /* as in struct member_entry */
 	const struct liveness *liveness;    /* likewise; never NULL without `probe` */
+	bool is_assumed_lost;		    /* by a recovery's plan, even if it has answered */
 };
 /* The planner's input for another namespace; all fields are borrowed. */
 struct namespace_view {
@@ -168,6 +169,8 @@ void host_unclaim(struct host *host, const char *ns, const struct service *servi
 const struct instance *host_instance(const struct host *host, const char *id);
 /* Whether the instance is running and is not being stopped. */
 bool instance_runs(const struct instance *instance);
+/* Returns the predicate of a sentence about a machine without a probe, such as "is lost". */
+const char *host_absence(const struct host *host);
 /* Returns why instances cannot be removed from the machine (owned by the caller), or NULL. */
 char *lost_machine(const struct planning *planning, const char *machine);
 /* Like gateway_has_port(), for HTTPS. */

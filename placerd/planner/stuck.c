@@ -59,7 +59,7 @@ static char *state_of(const struct placing *placing, const char *machine)
 	if (!host)
 		return xstrdup("is not a member");
 	if (!host->view->probe)
-		return xstrdup("did not answer");
+		return xstrdup(host_absence(host));
 	if (!host->view->probe->engine)
 		return xstrdup("cannot reach its container engine");
 	if (host->view->record_error)

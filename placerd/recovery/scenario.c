@@ -19,7 +19,7 @@ void scenario_begin(struct scenario *ret, const struct recovery_input *input, ch
 			*array_add(ret->machines, ret->n_machines) = cluster->machines[i];
 		else if (!input->request->removed)
 			*array_add(ret->machines, ret->n_machines) = (struct machine_view){
-				.member = member, .probe_error = "it is lost", .liveness = &verdict
+				.member = member, .liveness = &verdict, .is_assumed_lost = true
 			};
 	}
 }

@@ -178,7 +178,7 @@ static const struct failover_row summary_rows[] = {
 	  "gap=0:10", "partial; db 0 1; data none !1" RESTORE },
 };
 
-#define DB_STAYS "db: volume data is on machine m1, which did not answer; "
+#define DB_STAYS "db: volume data is on machine m1, which is lost; "
 #define UNUSED(copy, second) "the " copy " of 1970-01-01T00:00:0" second "Z is not used: "
 #define NO_ROOM(machine)                                    \
 	"cannot restore volume shop/data: machine " machine \
@@ -199,7 +199,7 @@ static const struct failover_row text_rows[] = {
 	  "web serves web.test/" },
 	{ "a pinned service has the planner's reason", THREE, WEB(ON("m1")), "web.0@m1=ready", "",
 	  "",
-	  "web: no machine is eligible (m1: it did not answer: it is lost; m2: its name is m2, but "
+	  "web: no machine is eligible (m1: it is lost; m2: its name is m2, but "
 	  "the service requires m1; m3: its name is m3, but the service requires m1)" },
 	{ "one that is left out has the client's", WEB_LOST, "", "skip=shop/web",
 	  "web: it has failed" },
