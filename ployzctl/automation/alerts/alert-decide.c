@@ -106,6 +106,12 @@ static void keep_names(char ***names, char *const *list, const char *but)
 
 /* --- messages */
 
+/* A paused site counts too, because the checks report no other problem for it. */
+static bool fails_visitors(const struct problem *problem)
+{
+	return problem_is_site(problem) || problem_kind_of(problem) == PROBLEM_ROUTES_PAUSED;
+}
+
 /* A failing site, a lost machine, and damage to any data but a branch's. */
 static bool is_urgent(const struct alert_problem *entry)
 {
@@ -116,7 +122,7 @@ static bool is_urgent(const struct alert_problem *entry)
 		PROBLEM_VOLUME_REWOUND,	     PROBLEM_VOLUME_TWO_WRITERS, PROBLEM_ORIGINAL_RUNS,
 	};
 
-	if (problem_is_site(&entry->problem))
+	if (fails_visitors(&entry->problem))
 		return !entry->redundant;
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 		if (kinds[i] == problem_kind_of(&entry->problem))
@@ -154,7 +160,7 @@ bool alert_is_postponed(const struct alert_memory *memory, const struct alert *a
 
 		if (is_owed && entry->open && !entry->repeated && is_urgent(entry))
 			return false;
-		if (!problem_is_site(&entry->problem) || entry->redundant ||
+		if (!fails_visitors(&entry->problem) || entry->redundant ||
 		    (entry->brief && entry->brief->branch))
 			continue;
 		is_open |= entry->open;

@@ -290,7 +290,7 @@ static void check_chat(struct alert_order *order, int second, const char *letter
 		{ "m", "m", PROBLEM_MACHINE_UNREACHABLE }, { "d", "d", PROBLEM_DISK_FULL },
 		{ "c", "c", PROBLEM_CLOCK_SKEWED },	   { "r", "a/r", PROBLEM_STANDBY_MISSING },
 		{ "R", "a/r", PROBLEM_STANDBY_MISSING },   { "L", "a/l", PROBLEM_VOLUME_LOST },
-		{ "B", "b/c", PROBLEM_SITE_DOWN },
+		{ "B", "b/c", PROBLEM_SITE_DOWN },	   { "p", "a", PROBLEM_ROUTES_PAUSED },
 	};
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 
@@ -342,6 +342,8 @@ static void test_chat(void)
 		  "0:s 20:se 40:se 60: 400:", "20 problem: s\n60 ended: s\n", "20 40 60 " },
 		{ "unless they outlast it", "0:s 20:se 40:se 60:e 150:e",
 		  "20 problem: s\n60 ended: s\n150 problem: e\n", "20 40 60 " },
+		{ "a maintenance page and its end are sent at once", "0:d 20:dp 40:dp 60:d",
+		  "20 problem: d\n40 problem: p\n60 ended: p\n", "20 40 60 " },
 		{ "damage to data is sent at once", "0:d 20:dL 40:dL",
 		  "20 problem: d\n40 problem: L\n", "20 40 " },
 		{ "one site is not the end of a branch's outage", "0:bB 20:bB 400:B 800:",
