@@ -17,7 +17,8 @@
 #
 # A visitor requests $page from the first release on. If the incident makes that fail, $outage is an extended regular
 # expression for the kind of the cause. $reported is a filter of jq that the problems must pass. With $harmless,
-# nothing is broken, and the right repair is to change nothing.
+# nothing is broken, and the right repair is to change nothing. The alert must name the host of a namespace that matches
+# $alerted, which is $ns unless `cause` changes it.
 . tests/soak/incidents/cluster.sh
 . tests/soak/incidents/outside.sh
 
@@ -180,7 +181,7 @@ incident_begin() { # incident_begin NAME
 	has_lasted() { visitor_was failed "$NOTICE_S"; }
 	# shellcheck disable=SC1090 # one of the cases
 	. "tests/soak/incidents/cases/$name.sh"
-	file=$project/$ns.yaml
+	file=$project/$ns.yaml alerted=$ns
 	: >"$work/declined"
 	printf '\n=== %s\n%s\n' "$name" "$complaint" >>"$transcript"
 	cause

@@ -81,7 +81,7 @@ judge_outage() {
 	problems_are '.[0] as $first | any(.[]; (. == $first or (.cause and .cause == $first.cause)) and (.what | contains($host)))' ||
 		miss "the first problem does not name the host: $(cat "$work/problems")"
 	problems_are ".[0] | (.cause // .).kind | test(\"^($outage)\$\")" || miss "the cause is not $outage: $(cat "$work/problems")"
-	happens 90 grep -Eq "(problem|also): [^\\\\]*$ns\\.test" "$alerts" || miss "no alert names the host: $(grep ' /ops' "$alerts" | tail -n 3)"
+	happens 90 grep -Eq "(problem|also): [^\\\\]*($alerted)\\.test" "$alerts" || miss "no alert names the host: $(grep ' /ops' "$alerts" | tail -n 3)"
 }
 
 # stays_quiet SECONDS: neither `status` nor an alert may name the host in this time.
@@ -108,7 +108,7 @@ judge_report() {
 judge_recovery() {
 	must within 60 visitor_was served 1
 	happens 30 host_is_fine || false_alarm "the problem does not end: $(cat "$work/problems")"
-	[ -z "$outage" ] || happens 90 grep -q "ended: [^\\\\]*$ns\\.test" "$alerts" || false_alarm 'no alert reports the end'
+	[ -z "$outage" ] || happens 90 grep -Eq "ended: [^\\\\]*($alerted)\\.test" "$alerts" || false_alarm 'no alert reports the end'
 }
 
 # Deploys, rolls back and drains under requests. The worker's replacement takes longer than an alert waits.

@@ -7,6 +7,8 @@ outage=links-down
 cause() {
 	manifest $ns m3 m3 >"$file"
 	release 'first release'
+	# The checks on m3 cannot ask the gateway of m1. They find that the gateway of m3 has lost the bystander, which runs on m1.
+	! ctl alert ls | grep -qw m3 || alerted="$ns|$BYSTANDER"
 	must fault cut m1 m3
 }
 
