@@ -39,6 +39,14 @@ requests_of() {
 	return $requests_code
 }
 
+# polling COMMAND…: runs a command whose number of polls depends on the computer's speed, and keeps the first of equal requests.
+polling() {
+	"$@"
+	polling_code=$?
+	perl -i -ne 'print unless $seen{$_}++' "$CALLS"
+	return $polling_code
+}
+
 # eventually COMMAND…: waits up to 30 s for the command to succeed.
 eventually() {
 	tries=1500
