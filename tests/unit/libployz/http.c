@@ -11,6 +11,7 @@
 #include "lib/base/http.h"
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
+#include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
 #define BULK (8u * 1024 * 1024)
@@ -306,8 +307,8 @@ int main(void)
 	    "nobody listens");
 	row((struct http_options){ .url = hang, .timeout_usec = 200000 }, 1, -ETIMEDOUT, 0, "",
 	    "a hanging one");
-	row((struct http_options){ .url = drip, .idle_usec = 200000 }, 1, -ETIMEDOUT, 200, "drip",
-	    "one that stops in the middle");
+	row((struct http_options){ .url = drip, .idle_usec = 200000 * slowdown() }, 1, -ETIMEDOUT,
+	    200, "drip", "one that stops in the middle");
 	row((struct http_options){ .url = half }, 1, -ECONNRESET, 200, "half",
 	    "one that ends in the middle");
 	row((struct http_options){ .url = odd }, 1, -EPROTO, 0, "", "a status that is none");
