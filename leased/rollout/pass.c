@@ -39,6 +39,7 @@ static void report(struct rollout *r, struct move *move, const struct volume_ste
 		.done_bytes = step->done_bytes,
 		.total_bytes = step->total_bytes,
 		.rate = step->elapsed_ms ? step->done_bytes / step->elapsed_ms * 1000 : 0,
+		.has_basis = move->basis || move->has_partial,
 	};
 
 	if (step->state == VOLUME_STEP_FAILED ||

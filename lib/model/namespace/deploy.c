@@ -361,6 +361,8 @@ static const struct codec_field progress_fields[] = {
 	FIELD(struct progress, volume, CODEC_STRING, .note = "volume that is being copied"),
 	FIELD(struct progress, pass, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct progress, rate, CODEC_INT, .flags = CODEC_OMIT, .note = "bytes per second"),
+	FIELD(struct progress, has_basis, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the target has a similar or a partial copy, so less is sent than the total"),
 	FIELD(struct progress, plan, CODEC_POINTER, .schema = &plan_schema),
 	FIELD(struct progress, record, CODEC_POINTER, .schema = &deploy_schema),
 	FIELD(struct progress, elapsed_ms, CODEC_INT, .flags = CODEC_OMIT),

@@ -257,6 +257,8 @@ struct progress {
 	char *volume;
 	int64_t pass; /* 1, 2, … */
 	int64_t rate; /* bytes per second */
+	/* The target has a similar or a partial copy, so only a part of `total_bytes` is sent. */
+	bool has_basis;
 	struct plan *plan;
 	struct deploy *record;
 	int64_t elapsed_ms;

@@ -77,8 +77,8 @@ static char *pull_line(const struct progress *p)
 			 p->message ? p->message : "fetching an image", done, total);
 }
 
-/* The total counts whole files, of which rsync may send only parts, so the time is an upper
- * limit. */
+/* The total counts whole files, so it predicts the time only if the target has no parts of them.
+ * The bytes sent include the names of the files, and can exceed the total. */
 static char *copy_line(const struct progress *p)
 {
 	int64_t left = MAX2(p->total_bytes - p->done_bytes, (int64_t)0);
@@ -99,6 +99,8 @@ static char *copy_line(const struct progress *p)
 	else if (p->pass > 1 &&
 		 p->total_bytes) /* only changed blocks are sent; their number is unknown */
 		strbuf_printf(&text, "%s at %s/s, from %s of changed files", done, rate, total);
+	else if (time && (p->has_basis || !left))
+		strbuf_printf(&text, "%s at %s/s", done, rate);
 	else if (time)
 		strbuf_printf(&text, "%s of %s at %s/s, %s left", done, total, rate, time);
 	else

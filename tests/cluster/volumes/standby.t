@@ -29,9 +29,10 @@ for machines in m2 'm2, m3'; do
 done
 append shop.test one
 is_refused 6 'the volume itself is on machine m2' volume standby shop/data --on m2
-succeeds volume standby shop/data --on m3
+succeeds --json volume standby shop/data --on m3
+! grep -q has_basis "$work/out" || wrong "the first copy has a basis: $(cat "$work/out")"
 append shop.test two
-succeeds volume standby shop/data --on m3
+succeeds --json volume standby shop/data --on m3 && said '"has_basis": ?true'
 [ "$(copies shop | grep -c ^m3/)" -eq 1 ] || wrong "the refresh leaves $(copies shop | xargs)"
 succeeds status -v && said 'standby of volume shop/data: on machine m3, taken [0-9.]+ m?s ago'
 case_result 'a standby is made and refreshed, and status shows its age' "$work/out"

@@ -204,6 +204,16 @@ static void test_refusals(void)
 
 /* --- progress */
 
+#define FIRST_PASS(done_mb, basis) \
+	{ .kind = PROGRESS_COPY, \
+	  .volume = (char *)"data", \
+	  .machine = (char *)"m1", \
+	  .pass = 1, \
+	  .done_bytes = (done_mb) << 20, \
+	  .total_bytes = 4 << 20, \
+	  .rate = 1 << 20, \
+	  .has_basis = (basis) }
+
 static const struct {
 	const char *what;
 	struct progress progress;
@@ -236,6 +246,12 @@ static const struct {
 	    .done_bytes = 1 << 20,
 	    .total_bytes = 2 << 20 },
 	  "m1: fetching an image (1.0 MiB of 2.0 MiB)" },
+	{ "a copy", FIRST_PASS(1, false),
+	  "volume data to m1, pass 1: 1.0 MiB of 4.0 MiB at 1.0 MiB/s, 3.0 s left" },
+	{ "a refresh, whose size is not known", FIRST_PASS(1, true),
+	  "volume data to m1, pass 1: 1.0 MiB at 1.0 MiB/s" },
+	{ "a copy that has sent more than its files hold", FIRST_PASS(5, false),
+	  "volume data to m1, pass 1: 5.0 MiB at 1.0 MiB/s" },
 	{ "a note", { .kind = PROGRESS_NOTE, .message = (char *)"well" }, "well" },
 	{ "a line of output",
 	  { .kind = PROGRESS_LINE, .service = (char *)"web", .message = (char *)"hi" },
