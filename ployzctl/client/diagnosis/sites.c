@@ -8,6 +8,8 @@
 
 /* A gateway holds requests this long while a deploy replaces the instances. */
 #define HOLD_USEC (30 * 1000000ULL)
+/* The gateways may need this long to use an instance that was committed or has become ready. */
+#define APPLY_USEC (2 * 1000000ULL)
 #define NEW_RELEASE_USEC (3600 * 1000000ULL)
 
 /* One committed route. */
@@ -162,8 +164,9 @@ static void check_down(const struct site *site, struct problem_list *problems)
 
 /* --- errors */
 
-/* Returns the time since the last event that may have repaired a site of the namespace: an instance
- * with a port was committed, or became ready and has not crashed repeatedly. */
+/* Returns the time since the gateways have applied the last event that may have repaired a site of
+ * the namespace: an instance with a port was committed, or became ready and has not crashed
+ * repeatedly. */
 static uint64_t repair_age_usec(const struct status *status, const struct head *head)
 {
 	uint64_t age_usec = UINT64_MAX;
@@ -182,7 +185,7 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 				age_usec =
 					MIN2(age_usec, status_age_usec(status, state.last->since));
 		}
-	return age_usec;
+	return age_usec - MIN2(age_usec, APPLY_USEC);
 }
 
 /* Judges the route's traffic if a gateway reports recent errors. Otherwise the route counts as

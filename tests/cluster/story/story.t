@@ -60,8 +60,8 @@ is_missed() {
 	ctl --json doctor | grep -q '"kind":"machine-unreachable"'
 }
 
-visit() {
-	while sleep 0.5; do
+visit() { # visit PAUSE-S
+	while sleep "$1"; do
 		get board.example / >/dev/null
 	done
 }
@@ -117,7 +117,7 @@ within 60 is_healthy || bail "the cluster has problems: $(cat "$work/out")"
 
 # --- the loss
 
-start "$work/visitors.log" visit
+start "$work/visitors.log" visit 0.5
 : >"$work/chat"
 turn_off m3
 ok 'the chat gets the loss' within 120 chat_has 'problem: sites .*board.example.* are down.*cause: machine m3 does not answer'
@@ -129,7 +129,11 @@ like "$(cat "$work/page")" '^harms harm-site.* harm-branch$' 'the page has the s
 like "$(cat "$work/page")" '^links https://board.example/' '  links to the sites'
 like "$(cat "$work/page")" '^badge site fails' '  and says that a site fails'
 
+# Some of these requests fail between the commit and its arrival at the gateway.
+start "$work/crowd.log" visit 0.01
+crowd_pid=$started
 shown failover 6 failover m3
+end_pid "$crowd_pid"
 at_most failover 25 "$(rows)"
 like "$text" 'lose all writes.*\[y/N\]' '  it asks for the writes'
 like "$text" 'namespaces (board, team|team, board) are back.*5 volumes have lost.*branch staging stays down.*next 1\. change the DNS' \
@@ -138,6 +142,7 @@ ok '  which is true' get board.example /
 shown doctor-branch 1 doctor
 like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging`' '  it advises ns rm'
 unlike "$text" 'machine rm --force' '  and not the removal of the machine'
+unlike "$text" 'answers? with errors' '  the errors of the outage are over'
 ok 'the chat gets the return' within 120 chat_has 'ended: sites .*board.example'
 
 old=$(id_of m3)
