@@ -370,8 +370,10 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"
-		      "\tserver relay %s send-proxy-v2\n\n",
+		      "\tserver relay %s send-proxy-v2\n",
 		      render->relay);
+	rules_render_uploads(out);
+	strbuf_puts(out, "\n");
 	rules_render_fallback_backends(out, render);
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");

@@ -65,8 +65,10 @@ void rules_render_fallback_backends(struct strbuf *out, const struct render *ren
 {
 	const struct fallback *fallback = &render->fallback;
 
-	if (fallback->http)
+	if (fallback->http) {
 		render_backend(out, fallback, FALLBACK_HTTP, fallback->http);
+		rules_render_uploads(out);
+	}
 	if (!fallback->https)
 		return;
 	render_backend(out, fallback, FALLBACK_HTTPS, fallback->https);
