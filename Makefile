@@ -22,9 +22,9 @@
 #   make check-mutants   count the random mutants of FILES, or of the lines changed since the commit SINCE, that the gate detects
 #   make fuzz            fuzz the parsers of untrusted input (tests/unit/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
-#   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, standby, volume-memory, offsite, plan, scale, ship, status, instructions or release;
+#   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, dns,
+#                        gateway, reach, stream, failover, quorum, fleet, describe, exec, compose, migrate,
+#                        branch, freeze, standby, volume-memory, offsite, plan, scale, ship, status or release;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-rivals    take Ployz, Nomad and Swarm through the same failures, and compare the failed requests and the
 #                        times; ROUNDS=3; SYSTEMS= and EVENTS= select some
@@ -32,7 +32,7 @@
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
-VERSION := 0.5.0
+VERSION := 0.6.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
@@ -67,9 +67,10 @@ endif
 
 # The language is C23. The GCC and the clang of Debian 12 know it only by the name of its draft.
 DRAFT_STANDARD := -std=gnu2x
-STANDARD := $(shell $(CC) -std=gnu23 -E -x c /dev/null >/dev/null 2>&1 && echo -std=gnu23 || echo $(DRAFT_STANDARD))
+STANDARD := -std=gnu23
 WARNINGS := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Wformat=2 -Wpointer-arith -Wundef -Werror
-HARDENING := $(if $(SAN),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
+# Fortified functions hide faults from the sanitizers, and need optimisation.
+HARDENING := -fhardened $(if $(SAN),-U_FORTIFY_SOURCE) $(if $(SAN)$(filter -O0,$(CFLAGS)),-Wno-hardened)
 CFLAGS ?= -O2 -g
 # gcc's ASan and UBSan runtimes do not share a log file. When both are enabled, undefined behaviour traps and ASan
 # reports the trap.
@@ -82,7 +83,7 @@ override LDFLAGS += -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed $(if $(S
 override LDFLAGS += $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-z pack-relative-relocs)
 # The package links libknot statically.
 KNOT_LIBS ?= -lknot
-LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -lm -pthread
+LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -l:libunistring.a -lm -pthread
 
 LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
@@ -288,9 +289,8 @@ lab-deb:
 -include tests/tests.mk
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
-bench-filter bench-release: $(BUILD)/tests/unit/agentd/filter
-bench-peers: $(BUILD)/tests/unit/meshd/device
-bench-failover bench-lease bench-quorum bench-fleet bench-release: setup-check
+bench-release: $(BUILD)/tests/unit/agentd/filter
+bench-failover bench-quorum bench-fleet bench-release: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-rivals:

@@ -116,8 +116,4 @@ void daemon_keep_memory(bool keep);
 void daemon_free(struct daemon *daemon);
 DEFINE_CLEANUP(struct daemon, daemon_free);
 
-#ifndef PLOYZ_VERSION
-#define PLOYZ_VERSION "0.5.0"
-#endif
-
 #endif
