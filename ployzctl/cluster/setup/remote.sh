@@ -7,7 +7,6 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=
 umask 022
 CHOOSE_NATS=/usr/lib/ployz/choose-nats-server
 CARRIED_NATS=/usr/lib/ployz/nats-server
-OPEN_STORE=/usr/lib/ployz/open-store
 LOCK_WAIT_S=300
 lock_waited_s=0
 
@@ -106,7 +105,7 @@ repack() {
 	dpkg-deb --root-owner-group -Zgzip --build "$work/root" "$work/packages/ployz.deb" >/dev/null
 }
 
-# Prints an archive of these package files, or of the installed package.
+# Prints an archive of these package files, or of the installed package. Standard error has facts about them.
 action_archive() {
 	[ $# -gt 0 ] || repack
 	for file; do
@@ -117,6 +116,7 @@ action_archive() {
 	done
 	for file in "$work"/packages/*.deb; do
 		echo "packaged=$(dpkg-deb --field "$file" Architecture)" >&2
+		case $file in */ployz_*.deb) echo "version=$(dpkg-deb --field "$file" Version)" >&2 ;; esac
 	done
 	tar -c -C "$work/packages" .
 }
@@ -259,10 +259,7 @@ chosen_nats() {
 
 # Whether the installed package carries a newer nats-server than the chosen one.
 carries_newer_nats() {
-	[ -e $CARRIED_NATS-2.10 ] || fail "its package carries no maintained nats-server; name a newer one with --dist or --package"
-	dpkg --compare-versions "$(nats_version $CARRIED_NATS)" gt "$(nats_version "$(chosen_nats)")" || return
-	[ -e $OPEN_STORE ] ||
-		fail "its package can empty the store when nats-server changes; name version 0.4.0 or newer with --dist or --package"
+	dpkg --compare-versions "$(nats_version $CARRIED_NATS)" gt "$(nats_version "$(chosen_nats)")"
 }
 
 preview_nats() {

@@ -1,14 +1,13 @@
 /* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
 #include "lib/model/cluster/nats-version.h"
 #include "ployzctl/client/quorum/quorum.h"
+#include "ployzctl/client/quorum/upgrade-path.h"
 #include "ployzctl/cluster/setup/remote.h"
 #include "ployzctl/cluster/setup/setup.h"
 #include "ployzctl/core/context.h"
 
 #define LAG_ATTEMPTS 5
 #define LAG_PAUSE_USEC 500000ull
-/* A leader reports a replica as current for this long after its last answer. */
-#define CURRENT_FOR_USEC 10000000
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
@@ -54,15 +53,14 @@ static int await_replicas(struct ployzctl *ctl, struct quorum_plan **plan, struc
 
 /* Describes a replica that has not answered its leader within `usec`, or returns NULL. The caller
  * frees the result. */
-static char *find_silent(const struct quorum_plan *plan, int64_t usec, int64_t assumed_usec)
+static char *find_silent(const struct quorum_plan *plan, int64_t usec)
 {
 	for (size_t i = 0; i < plan->n_streams; i++)
 		for (size_t k = 0; k < plan->streams[i].n_replicas; k++) {
 			const struct replica_view *replica = &plan->streams[i].replicas[k];
-			int64_t silent_usec =
-				replica->silent_usec < 0 ? assumed_usec : replica->silent_usec;
 
-			if (silent_usec > usec && quorum_seat(plan->current, replica->machine))
+			if (replica->silent_usec > usec &&
+			    quorum_seat(plan->current, replica->machine))
 				return xasprintf("the replica of %s on machine %s does not answer",
 						 plan->streams[i].stream, replica->machine);
 		}
@@ -70,10 +68,9 @@ static char *find_silent(const struct quorum_plan *plan, int64_t usec, int64_t a
 }
 
 /* A restarted store may never answer, and yet be `current` from an answer before its restart.
- * Around the upgrade of a store, each replica must therefore have answered during this wait.
- * `assumed_usec` is the age of an answer that an older meshd reports without its age. */
+ * Around the upgrade of a store, each replica must therefore have answered during this wait. */
 static int quorum_is_whole(struct ployzctl *ctl, const struct health_target *target,
-			   int64_t assumed_usec, struct failure *failure)
+			   struct failure *failure)
 {
 	const int64_t waited_usec = (int64_t)(boot_now_usec() - target->since_usec);
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
@@ -86,7 +83,7 @@ static int quorum_is_whole(struct ployzctl *ctl, const struct health_target *tar
 		return r;
 	problem = quorum_problem(plan);
 	if (!problem && plan->current->n_seats > 1 && quorum_seat(plan->current, target->machine))
-		problem = find_silent(plan, waited_usec, assumed_usec);
+		problem = find_silent(plan, waited_usec);
 	if (!problem)
 		return 0;
 	return failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
@@ -106,7 +103,7 @@ static int may_restart(struct ployzctl *ctl, const struct health_target *target,
 		       struct failure *failure)
 {
 	_cleanup_(lease_list_freep) struct lease_list *list = NULL;
-	int r = quorum_is_whole(ctl, target, 0, failure);
+	int r = quorum_is_whole(ctl, target, failure);
 
 	if (r >= 0)
 		r = await_answer(ctl, SUBJECT_LEASE_LIST, NULL, REQUEST_USEC, &list, failure);
@@ -126,7 +123,7 @@ static int check_health(struct ployzctl *ctl, const struct health_target *target
 		return failure_set(failure, FAILURE_FAILED, why.hint,
 				   "cannot continue the upgrade: on machine %s, %s",
 				   target->machine, why.message);
-	return quorum_is_whole(ctl, target, CURRENT_FOR_USEC, failure);
+	return quorum_is_whole(ctl, target, failure);
 }
 
 /* Fails if a nats-server of the machine reports an error. check_health() finds a silent store. */
@@ -376,16 +373,18 @@ static void find_destinations(struct remote *remote)
 			}
 }
 
+/* Only apt knows the version in a machine's sources, and it refuses a downgrade itself. */
 static void check_version(struct remote *remote, struct host *host)
 {
-	const struct dist_package *package = dist_package(&remote->dist, host, &host->failure);
+	_cleanup_(host_facts_clear) struct host_facts archived = { 0 };
+	const struct dist_package *package = nullptr;
 
-	if (package && host->facts.version && strverscmp(package->version, host->facts.version) < 0)
-		failure_set(&host->failure, FAILURE_REFUSED,
-			    "run the ployzctl of the newest client archive",
-			    "cannot upgrade %s: it runs version %s, which is newer than %s/%s",
-			    host->label, host->facts.version, remote->dist.directory,
-			    package->file);
+	if (remote->dist.directory)
+		package = dist_package(&remote->dist, host, &host->failure);
+	else if (remote->archive)
+		host_facts_read(&archived, remote->archive->errors);
+	upgrade_path_check_package(host->label, host->facts.version,
+				   package ? package->version : archived.version, &host->failure);
 }
 
 static void preview(struct remote *remote, struct host *host)
@@ -396,7 +395,7 @@ static void preview(struct remote *remote, struct host *host)
 		host->failure.hint = xasprintf(
 			"%s, or name every machine, this one as %s=USER@HOST", hint, host->label);
 	}
-	if (!failure_is_set(&host->failure) && remote->dist.directory)
+	if (!failure_is_set(&host->failure))
 		check_version(remote, host);
 	if (failure_is_set(&host->failure) || remote->ctl->signalled)
 		return;
@@ -457,7 +456,8 @@ static int upgrade(struct remote *remote, char *const *words)
 	_cleanup_free_ char *problem = quorum_problem(remote->plan), *own = survey_machine();
 	int code;
 
-	if (check_words(remote, words, &failure) < 0)
+	if (check_words(remote, words, &failure) < 0 ||
+	    upgrade_path_check_cluster(remote->plan, &failure) < 0)
 		return session_report(&failure);
 	if (problem)
 		return session_refuse(FAILURE_NO_QUORUM, "run `ployzctl quorum show`",

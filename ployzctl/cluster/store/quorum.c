@@ -1,5 +1,6 @@
 /* `ployzctl quorum`, `recover` and `upgrade plan`: show and change which machines run the store. */
 #include "ployzctl/client/quorum/quorum.h"
+#include "ployzctl/client/quorum/upgrade-path.h"
 #include "ployzctl/cluster/store/store.h"
 
 struct quorum_options {
@@ -104,14 +105,17 @@ static int show_order(const struct ployzctl *ctl, const struct quorum_plan *plan
 
 static int show_upgrade(const struct ployzctl *ctl, const struct quorum_plan *plan)
 {
-	if (ctl->options.json) {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (ctl->options.json)
 		session_json(&quorum_plan_schema, plan);
-	} else {
+	else
 		upgrade_table(stdout, plan);
+	if (upgrade_path_check_cluster(plan, &failure) < 0)
+		return session_report(&failure);
+	if (!ctl->options.json)
 		terminal_line(stdout, "upgrade one machine at a time, in this order; use `ployzctl "
-				      "upgrade run` to "
-				      "do so automatically");
-	}
+				      "upgrade run` to do so automatically");
 	return report_problem(ctl, plan, "fix this before the upgrade");
 }
 
