@@ -37,6 +37,7 @@ comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
 CC ?= cc
+CLANG ?= clang-22
 OBJCOPY ?= objcopy
 PKG_CONFIG ?= pkg-config
 DAEMONS := meshd leased placerd routed dnsd agentd certd timerd
@@ -65,8 +66,6 @@ PKG_CFLAGS := $(shell $(PKG_CONFIG) --cflags $(PACKAGES) 2>/dev/null)
 PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PACKAGES) 2>/dev/null)
 endif
 
-# The language is C23. The GCC and the clang of Debian 12 know it only by the name of its draft.
-DRAFT_STANDARD := -std=gnu2x
 STANDARD := -std=gnu23
 WARNINGS := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Wformat=2 -Wpointer-arith -Wundef -Werror
 # Fortified functions hide faults from the sanitizers, and need optimisation.
@@ -222,14 +221,14 @@ $(BUILD)/tests/lib/rivals/service: tests/lib/rivals/service.c
 FUZZ := $(BUILD)/fuzz
 FUZZERS := $(patsubst tests/unit/fuzz/%.c,$(FUZZ)/%,$(wildcard tests/unit/fuzz/*.c))
 FUZZ_SAN := address,undefined
-FUZZ_CFLAGS := $(DRAFT_STANDARD) $(WARNINGS) -O2 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,$(FUZZ_SAN) \
+FUZZ_CFLAGS := $(STANDARD) $(WARNINGS) -O2 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,$(FUZZ_SAN) \
 	-fno-sanitize-recover=all -fprofile-instr-generate -fcoverage-mapping
 
 fuzzers: $(FUZZERS)
 
 $(FUZZ)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
-	$(call say,CLANG,$<)$(CCACHE) clang $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
+	$(call say,CLANG,$<)$(CCACHE) $(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
 
 $(foreach program,$(PROGRAMS),$(FUZZ)/obj/$(program)/$(program).o): FUZZ_MAIN := -Dmain=program_main -Wno-missing-prototypes
 
@@ -246,7 +245,7 @@ $(patsubst %,$(FUZZ)/obj/%.a,$(PROGRAMS)): $(FUZZ)/obj/%.a: $$(call fuzz_objects
 # mem_exhausted() is wrapped because it calls _exit(), which libFuzzer would not report.
 $(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/unit/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(addsuffix .a,$$(call program_of,$$*))) \
 		$(FUZZ)/obj/fuzz.a $(FUZZ)/obj/libployz.a
-	$(call say,LD,$@)clang -fsanitize=fuzzer,$(FUZZ_SAN) -fprofile-instr-generate \
+	$(call say,LD,$@)$(CLANG) -fsanitize=fuzzer,$(FUZZ_SAN) -fprofile-instr-generate \
 		-Wl,--wrap=mem_exhausted,--allow-multiple-definition -o $@ $< -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LIBS)
 
 # Installing packages changes the output of pkg-config, so the targets below build in a separate make.
@@ -312,7 +311,7 @@ lint-new:
 	@$(MAKE) --no-print-directory lint ANALYZER_NODES=20000 CHECKS='new $(CHECKS)'
 
 # $(CPPFLAGS) contains nested quotes (-D…='"…"'), which are preserved only if it is passed in the environment.
-lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) $(DRAFT_STANDARD)
+lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) $(STANDARD)
 lint-files:
 	@tests/lint $(CHECKS) $(FILES)
 

@@ -32,7 +32,6 @@ static int put(struct answer *a, const uint8_t *owner, uint16_t hint, uint16_t t
 	knot_dname_storage_t name;
 	knot_rrset_t rr;
 
-	/* cppcheck-suppress uninitvar ; `name` is an array */
 	memcpy(name, owner, knot_dname_size(owner));
 	knot_rdata_init(rdata, size, data);
 	knot_rrset_init(&rr, name, type, KNOT_CLASS_IN, DNSD_TTL);

@@ -242,11 +242,11 @@ int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 			.device = record->device,
 			.inode = record->inode,
 			.ctime_s = record->ctime.tv_sec,
-			.regular = record->flags &REGULAR,
-			.empty = record->flags &EMPTY,
-			.linked = record->flags &LINKED,
-			.was_linked = record->flags &WAS_LINKED,
-			.young = record->flags &YOUNG,
+			.regular = record->flags & REGULAR,
+			.empty = record->flags & EMPTY,
+			.linked = record->flags & LINKED,
+			.was_linked = record->flags & WAS_LINKED,
+			.young = record->flags & YOUNG,
 		};
 
 		if ((record->flags & SENT) ||

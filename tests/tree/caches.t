@@ -9,11 +9,11 @@ unset BUILD SAN CCACHE CCACHE_DISABLE MAKEFLAGS MFLAGS MAKELEVEL
 export XDG_CACHE_HOME="$work/cache" CCACHE_DIR="$work/cache/ccache" GIT_CONFIG_GLOBAL=/dev/null LINT_BASE=HEAD
 
 mkdir -p "$work/bin" "$work/system" "$work/first/lib/base"
-for tool in clang-tidy cppcheck shellcheck; do
+for tool in clang-tidy-22 shellcheck; do
 	cat >"$work/bin/$tool" <<-END
 	#!/bin/sh
 	[ "\$1" != --version ] || exec cat $work/version
-	echo $tool >>$work/calls
+	echo ${tool%-22} >>$work/calls
 	[ ! -e $work/edit ] || mv $work/edit lib/base/parts.h
 	exec $(command -v $tool) "\$@"
 	END
@@ -22,7 +22,7 @@ done
 echo 1 >"$work/version"
 PATH=$work/bin:$PATH
 
-cp --parents Makefile .clang-tidy .shellcheckrc tests/lint tests/lint-cached tests/new-files tests/lib/cppcheck.h "$work/first"
+cp --parents Makefile .clang-tidy .shellcheckrc tests/lint tests/lint-cached tests/new-files "$work/first"
 cd "$work/first" && git init -q 2>"$work/git.log" && git add . &&
 	git -c user.name=test -c user.email=test@example.test commit -q -m base || bail 'cannot make a repository'
 echo '#define PARTS 2' >lib/base/parts.h
@@ -45,7 +45,7 @@ lints() {
 	expected=$1 name=$2
 	shift 2
 	: >"$work/calls"
-	make_here lint-files CHECKS='tidy cppcheck shell' FILES='lib tests/say' ANALYZER_NODES=20000 "$@"
+	make_here lint-files CHECKS='tidy shell' FILES='lib tests/say' ANALYZER_NODES=20000 "$@"
 	is "$(xargs echo "$code" <"$work/calls")" "$expected" "$name" || diag "$out$err"
 }
 
@@ -70,19 +70,18 @@ exits 0 'the build works without a cache'
 
 # --- the linters
 
-lints '0 clang-tidy cppcheck shellcheck' 'the first clone is linted'
+lints '0 clang-tidy shellcheck' 'the first clone is linted'
 clone
 lints 0 'the second one is not'
 lints '0 clang-tidy' 'a pass with a limit does not count for the full depth' ANALYZER_NODES=
 
 echo '#define PARTS 0' >lib/base/parts.h
-lints '2 clang-tidy cppcheck' 'a fault in the header of a header is found'
+lints '2 clang-tidy' 'a fault in the header of a header is found'
 like "$out" 'core.DivideZero' 'by clang-tidy'
-like "$out" 'zerodiv' 'and by cppcheck'
 echo '#define PARTS 3' >"$work/edit"
 lints '0 clang-tidy' 'it is corrected while the linter starts' CHECKS=tidy
 echo '#define PARTS 0' >lib/base/parts.h
-lints '2 clang-tidy cppcheck' 'neither the finding nor that run has recorded a pass'
+lints '2 clang-tidy' 'neither the finding nor that run has recorded a pass'
 
 clone
 echo 'static inline int same(int n) { return n > 1 && n > 1; }' >>lib/base/parts.h
@@ -108,9 +107,9 @@ lints '2 clang-tidy' 'also that of a folder'
 
 clone
 echo 'int added(int n) { return n / 0; }' >lib/base/added.c
-lints '2 clang-tidy cppcheck' 'a new file is linted'
+lints '2 clang-tidy' 'a new file is linted'
 clone
 echo 2 >"$work/version"
-lints '0 clang-tidy cppcheck shellcheck' 'another version of the tools lints again'
-lints '0 clang-tidy cppcheck shellcheck' 'the linters work without a cache' XDG_CACHE_HOME=/proc/none
+lints '0 clang-tidy shellcheck' 'another version of the tools lints again'
+lints '0 clang-tidy shellcheck' 'the linters work without a cache' XDG_CACHE_HOME=/proc/none
 done_testing

@@ -83,7 +83,7 @@ static int take_operator(const char *path, struct context *context, struct failu
 				   "pass a file that `ployzctl operator add NAME` has written",
 				   "cannot read an operator from %s: %s", path,
 				   r == -EINVAL ? "a line does not have the form `key = value`"
-				   : r < 0	? strerror(-r)
+				   : r < 0 ? strerror(-r)
 					   : "it has no valid `operator` and `signing-key` lines");
 	context->operator_ = steal(from.operator_);
 	context->signing_key = steal(from.signing_key);

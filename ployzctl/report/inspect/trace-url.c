@@ -1,6 +1,7 @@
 /* Parses the URL of `route trace` into the parts by which a gateway selects a route (pure). */
 #include "ployzctl/report/inspect/trace.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <strings.h>
 
@@ -141,6 +142,7 @@ int trace_url_parse(const char *text, struct trace_url *ret, struct failure *fai
 	authority = xstrndup(text, strcspn(text, "/?#"));
 	if (take_authority(authority, ret, failure) < 0)
 		return -EINVAL;
+	assert(ret->host);
 	text += strlen(authority);
 	if (ret->scheme == URL_TCP && (!ret->port || (*text && !streq(text, "/"))))
 		return refuse(failure, "tcp needs a port, and has no path", NEXT_URL);

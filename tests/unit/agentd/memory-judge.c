@@ -39,9 +39,9 @@ static const struct row texts[] = {
 static void judge(const struct words *options, _unused_ const char *const *input,
 		  struct strbuf *result)
 {
-	static const char *const names[] = {
-		[MEMORY_GOOD] = "good", [MEMORY_LOW] = "low", [MEMORY_EXHAUSTED] = "exhausted"
-	};
+	static const char *const names[] = { [MEMORY_GOOD] = "good",
+					     [MEMORY_LOW] = "low",
+					     [MEMORY_EXHAUSTED] = "exhausted" };
 	const struct memory_figures figures = { word_number(options, "total", 10000),
 						word_number(options, "available", 0),
 						word_number(options, "swap", 0),

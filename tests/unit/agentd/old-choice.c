@@ -173,9 +173,9 @@ static const struct row sizes[] = {
 static void name(_unused_ const struct words *options, const char *const *input,
 		 struct strbuf *result)
 {
-	static const char *const steps[] = {
-		[NAME_STAYS] = "stays", [NAME_GIVE] = "give", [NAME_RELEASE] = "release"
-	};
+	static const char *const steps[] = { [NAME_STAYS] = "stays",
+					     [NAME_GIVE] = "give",
+					     [NAME_RELEASE] = "release" };
 	_cleanup_(stock_clear) struct stock stock = { .list.images = stock.images,
 						      .usage = json_pack("{s:[]}", "Images") };
 	const struct old_input all = {

@@ -70,7 +70,7 @@ static void add_owed(const struct alert_order *order, const char *alert, struct 
 
 		if (alert_is_owed(entry, &(struct alert){ .name = (char *)alert }))
 			strbuf_printf(out, "%c%s", "-+="[entry->open + entry->repeated],
-				      entry -> problem.object);
+				      entry->problem.object);
 	}
 }
 

@@ -118,9 +118,9 @@ static const struct row witness_rows[] = {
 static void decide_witnesses(_unused_ const struct words *options, const char *const *input,
 			     struct strbuf *result)
 {
-	static const char *const states[] = {
-		[LIVENESS_UNKNOWN] = "unknown", [LIVENESS_ALIVE] = "alive", [LIVENESS_LOST] = "lost"
-	};
+	static const char *const states[] = { [LIVENESS_UNKNOWN] = "unknown",
+					      [LIVENESS_ALIVE] = "alive",
+					      [LIVENESS_LOST] = "lost" };
 	_cleanup_(strv_freep) char **machines = strv_split(input[0], " ");
 	_cleanup_(witnesses_clear) struct witnesses witnesses = witnesses_parse(input[1]);
 	const char *machine = NULL;

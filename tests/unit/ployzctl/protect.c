@@ -165,9 +165,9 @@ static void decide_fate(const struct words *options, const char *const *input,
 		[COVERAGE_UNUSED] = "unused",	    [COVERAGE_SHARED] = "shared",
 		[COVERAGE_SCHEDULED] = "scheduled", [COVERAGE_DECLINED] = "declined",
 	};
-	static const char *const fates[] = {
-		[OFF_UNAFFECTED] = "unaffected", [OFF_KEPT] = "kept", [OFF_DELETED] = "deleted"
-	};
+	static const char *const fates[] = { [OFF_UNAFFECTED] = "unaffected",
+					     [OFF_KEPT] = "kept",
+					     [OFF_DELETED] = "deleted" };
 	_cleanup_(timetable_clear) struct timetable timetable = timetable_parse(input[1]);
 	_cleanup_(manifest_freep) struct manifest *manifest =
 		input[2] ? parsed(&manifest_schema, "%s", input[2]) : NULL;
