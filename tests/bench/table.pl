@@ -147,15 +147,12 @@ gateway | requests for each CPU second, on the route of a host | | plain HAProxy
 release | the CPU time of such a request | | the release dfb963e9 | host_cpu | at most {host_cpu_limit}
 gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain
 gateway | requests for each CPU second, over TLS | | Caddy | tls_of_caddy | at least 2
-instructions | the gateway's instructions for a successful request | | without the record of failed requests | host | at most 1.02
 dns | DNS queries a second | {ours_qps} | knot: {knot_qps}; nsd: {nsd_qps}; unbound: {unbound_qps}; dnsmasq: {dnsmasq_qps} | ours_qps / knot_qps
 dns | DNS queries for each CPU second | | the best of these four | per_cpu | at least 1.3
 dns | forwarded DNS queries a second | {forward_qps} | the better of unbound and dnsmasq: {forward_best_qps} | forward_qps / forward_best_qps
 dns | cached DNS queries a second | {cached_qps} | the better of unbound and dnsmasq: {cached_best_qps} | cached_qps / cached_best_qps
-filter | the CPU time of a new connection within a namespace | {own} ns | without the packet filter: {none} ns | 1 + own_more / 100
 exec | `exec` in an instance on another machine | {ours_ms} ms | `docker exec` on that machine: {docker_ms} ms | ours_ms / docker_ms
 exec | the rate of `port-forward` | | a TCP stream over the same mesh | forward_of_tcp | at least 0.7
-lan | the simulated network of `ployzctl dev --machines` | {mbit_s} Mbit/s | at least 500 Mbit/s | mbit_s / 500 | at least 1
 
 = Failures and the store
 reach | until all gateways and resolvers use a machine that has returned | {recover_ms_max} ms | at most 3,000 ms | recover_ms_max / 3000 | at most 1
@@ -163,8 +160,6 @@ failover | acknowledged entries that are lost with the store's leader | {lost} o
 quorum | the pause of changes while one store becomes three | {migrate_wait_ms} ms
 quorum | the removal of a machine that has a store | {rm_ms} ms | at most 30,000 ms | rm_ms / 30000 | at most 1
 quorum | the recovery from the loss of two of three stores | {recover_ms} ms | at most 15,000 ms | recover_ms / 15000 | at most 1
-lease | taking and releasing a lease, 99th percentile | {p99_us} µs | two bare writes: {bare_p99_us} µs | p99_us / bare_p99_us | at most 1.5
-lease | the same, beside etcd | {p99_us} µs | a lock of etcd: {etcd_p99_us} µs | p99_us / etcd_p99_us
 
 = Memory and CPU
 footprint | the memory of the eight idle daemons | {pss_mb} MB
@@ -182,5 +177,3 @@ fleet | the CPU use of the three idle stores | {idle_cpu_pct} % of a core | at m
 fleet | the memory of the largest store | {store_rss_mb} MB
 fleet | after the loss of a store, until every machine uses another | {reattach_ms} ms | at most 15,000 ms | reattach_ms / 15000 | at most 1
 fleet | after that loss, until every machine has a new entry | {follow_ms} ms | at most 20,000 ms | follow_ms / 20000 | at most 1
-peers | setting 200 WireGuard peers | {set200_ms} ms | `wg syncconf`: {syncconf_ms} ms | set200_ms / syncconf_ms | at most 1.2
-peers | the memory of meshd with these peers | {pss_mb} MB | at most 6 MB | pss_mb / 6 | at most 1

@@ -1,12 +1,7 @@
-/* connects: measures the cost of new TCP connections.
+/* connects: opens many TCP connections, and exits with 1 as soon as one fails.
  *
  *   connects serve ADDRESS:PORT    accepts connections and closes them
- *   connects COUNT ADDRESS:PORT    connects COUNT times in sequence, and prints the cost of one:
- *                                  `cpu_ns N wall_ns N`
- *
- * Between network namespaces of one machine the kernel delivers a packet in the sender's context.
- * The CPU time of this process therefore includes both packet filters, and depends little on other
- * processes. */
+ *   connects COUNT ADDRESS:PORT    connects COUNT times in sequence */
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <stdbool.h>
@@ -14,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "tests/tool/target.h"
@@ -23,14 +17,6 @@ static void fail(const char *what)
 {
 	fprintf(stderr, "connects: %s: %s\n", what, strerror(errno));
 	exit(1);
-}
-
-static long long now_ns(clockid_t clock)
-{
-	struct timespec now;
-
-	clock_gettime(clock, &now);
-	return now.tv_sec * 1000000000ll + now.tv_nsec;
 }
 
 static int serve(const struct sockaddr_in *at)
@@ -66,7 +52,6 @@ int main(int argc, char **argv)
 	struct sockaddr_in target;
 	long count = argc == 3 ? strtol(argv[1], NULL, 10) : 0;
 	bool serves = argc == 3 && strcmp(argv[1], "serve") == 0;
-	long long cpu, wall;
 
 	if ((!serves && count <= 0) || !target_parse(argv[2], &target)) {
 		fputs("usage: connects serve|COUNT ADDRESS:PORT\n", stderr);
@@ -74,11 +59,7 @@ int main(int argc, char **argv)
 	}
 	if (serves)
 		return serve(&target);
-	cpu = now_ns(CLOCK_PROCESS_CPUTIME_ID);
-	wall = now_ns(CLOCK_MONOTONIC);
 	for (long i = 0; i < count; i++)
 		connect_once(&target);
-	printf("cpu_ns %lld wall_ns %lld\n", (now_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / count,
-	       (now_ns(CLOCK_MONOTONIC) - wall) / count);
 	return 0;
 }

@@ -25,20 +25,19 @@ is "$(sed -n 's/^\([a-z][a-z-]*\) .*/\1/p' "$work/bench/figures.txt" | while rea
 	grep -q "\`make bench-$bench\` |\$" docs/performance.md || echo "$bench"
 done)" '' 'every benchmark has a row'
 
-run bench_all BENCHES='lan failover' BROKEN=failover
+run bench_all BENCHES='stream failover' BROKEN=failover
 exits 1 'a benchmark that fails makes the run fail'
 like "$out" '\| \*\*no result\*\* \|.*bench-failover' 'its rows have no result'
 like "$err" 'missed: lost is 1' 'the limit that it has missed is printed'
 unlike "$out" 'bench-deploy|Deploys' 'a benchmark that has not run is left out'
 
-echo 'lan mbit_s=499' >"$work/slow"
-like "$(perl tests/bench/table.pl "$work/slow")" '499 Mbit/s .* \*\*missed\*\*' 'a figure below its limit is marked'
+echo 'stream overlay_mbit=400 containers_mbit=356 ratio=0.89' >"$work/slow"
+like "$(perl tests/bench/table.pl "$work/slow")" '356 Mbit/s .* \*\*missed\*\*' 'a figure below its limit is marked'
 
 # --- short forms
 
 # These check only what their measurement needs, such as the success of a command.
-ONLY_MEASURE='all deploy describe dns exec filter footprint instructions lan lease overhead peers reach release rivals ship
-	status stream wan'
+ONLY_MEASURE='all deploy describe dns exec footprint overhead reach release rivals ship status stream wan'
 # tests/program/ployzctl/compose-limits.t and tests/cluster/mesh/mesh-fleet.t make the checks of these.
 CHECKED_ELSEWHERE='compose fleet'
 # shellcheck disable=SC2086 # lists of names

@@ -207,4 +207,11 @@ is $? 0 'and no query to the resolver is lost'
 sed -E "s/\{ $(index_of vweb)( \.|,)/{ 999999\1/" "$work/rules" | nft -f -
 is "$(try db tcp "$net.2" 80)" open 'a container with a new link works before agentd knows it'
 
+"$BUILD/tests/unit/agentd/filter" rules "$bridge" "$net.1" "$bridge_mac" "shop/web/$net.2/$(index_of vweb)" \
+	"shop/db/$net.3/$(index_of vdb)" "blog/web/$net.4/$(index_of vblog)" -- 1000 >"$work/rules"
+ok 'the kernel takes the tables of 1,000 namespaces' nft -f "$work/rules"
+is "$(try db tcp "$net.2" 80)" open 'containers of one namespace still connect'
+is "$(try blog tcp "$net.2" 80)" open 'another namespace reaches the service that admits all'
+is "$(try blog tcp "$net.3" 80)" refused 'and no other service'
+
 done_testing

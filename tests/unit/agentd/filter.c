@@ -2,7 +2,7 @@
  * its use of the log, and its reports.
  *
  * `filter rules BRIDGE ADDRESS MAC [CONTAINER…] [-- NAMESPACES]` prints the tables for nft
- * instead: tests/program/agentd/firewall.t and tests/bench/filter load them. A container is
+ * instead: tests/program/agentd/firewall.t loads them. A container is
  * NAMESPACE/SERVICE/ADDRESS[/INDEX] (of its link) or, of another machine,
  * NAMESPACE/SERVICE/@ADDRESS; NAMESPACE/SERVICE+OTHER makes the service reachable from OTHER,
  * NAMESPACE/SERVICE:PORT publishes a port of the machine. NAMESPACES further namespaces have one

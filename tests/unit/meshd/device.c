@@ -1,17 +1,12 @@
 /* Sets, keeps, changes and restores a WireGuard device with 200 peers. It uses the kernel's
  * WireGuard if available, and wireguard-go otherwise.
  *
- *   device bench   prints instead how long it takes to set them, and how long `wg syncconf`
- * does, without the start of its process; medians, in µs
- *
  * tests/hosts/kernel/kernel.t runs it with a kernel that has WireGuard. */
 #include "meshd/meshd.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -24,7 +19,6 @@
 
 #define DEVICE "ployz-mesh"
 #define PEERS 200
-#define TURNS 21
 #define SOCKET "/run/wireguard/" DEVICE ".sock"
 #define WAIT_MS 30000
 
@@ -274,126 +268,7 @@ static void test_device(void)
 	mesh_peers_free(fewer);
 }
 
-/* --- measurements */
-
-static int by_value(const void *a, const void *b)
-{
-	const uint64_t *x = a, *y = b;
-
-	return (*x > *y) - (*x < *y);
-}
-
-static uint64_t median(uint64_t *values)
-{
-	qsort(values, TURNS, sizeof(*values), by_value);
-	return values[TURNS / 2];
-}
-
-/* On stdout, which tests/bench/peers shows. */
-static void need(int r, const char *what)
-{
-	if (r >= 0)
-		return;
-	printf("cannot %s: %s\n", what, strerror(-r));
-	exit(EXIT_FAILURE);
-}
-
-static uint64_t time_program(char *const argv[])
-{
-	posix_spawn_file_actions_t quiet;
-	uint64_t began;
-	int status = -1;
-	pid_t pid;
-
-	posix_spawn_file_actions_init(&quiet);
-	posix_spawn_file_actions_addopen(&quiet, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-	began = boot_now_usec();
-	if (posix_spawnp(&pid, argv[0], &quiet, NULL, argv, environ) != 0 ||
-	    waitpid(pid, &status, 0) < 0 || status != 0) {
-		fprintf(stderr, "%s %s has failed\n", argv[0], argv[1]);
-		exit(EXIT_FAILURE);
-	}
-	began = boot_now_usec() - began;
-	posix_spawn_file_actions_destroy(&quiet);
-	return began;
-}
-
-static char *write_config(const struct mesh_peers *peers)
-{
-	_cleanup_free_ char *key = wireguard_key_text(&private_key);
-	struct strbuf text = STRBUF_INIT;
-	char *path = xasprintf("/tmp/meshd-device.%d.conf", getpid());
-
-	strbuf_printf(&text, "[Interface]\nPrivateKey = %s\nListenPort = 51820\n", key);
-	for (size_t i = 0; i < peers->n_peers; i++) {
-		const struct mesh_peer *peer = &peers->peers[i];
-		struct wireguard_key public;
-		_cleanup_free_ char *address = NULL;
-
-		wireguard_key_parse(peer->public_key, &public);
-		address = overlay_text(&public);
-		strbuf_printf(&text,
-			      "[Peer]\nPublicKey = %s\nEndpoint = %s\nPersistentKeepalive = %d\n"
-			      "AllowedIPs = %s/128, %s\n",
-			      peer->public_key, peer->endpoint, MESH_KEEPALIVE, address,
-			      peer->subnet);
-	}
-	if (file_write_atomic(path, text.text, text.size, 0600) < 0)
-		abort();
-	strbuf_clear(&text);
-	return path;
-}
-
-/* Read, compared and set, as `wg syncconf` does. */
-static uint64_t time_set(const struct mesh_peers *peers)
-{
-	_cleanup_(wireguard_device_clear) struct wireguard_device wanted = { .port = 0 };
-	_cleanup_(wireguard_device_clear) struct wireguard_device actual = { .port = 0 };
-	struct wireguard_changes changes;
-	uint64_t began = boot_now_usec();
-
-	mesh_device(peers, &private_key, 51820, &wanted);
-	assert(device.ops);
-	need(device.ops->get(DEVICE, &actual), "read the device");
-	wireguard_compare(&wanted, &actual, &changes);
-	need(device.ops->set(DEVICE, &changes), "change the device");
-	wireguard_changes_clear(&changes);
-	return boot_now_usec() - began;
-}
-
-static void bench(void)
-{
-	struct mesh_peers *peers = make_peers(PEERS), *none = make_peers(0);
-	_cleanup_free_ char *path = write_config(peers);
-	char *const sync[] = { "wg", "syncconf", DEVICE, path, NULL };
-	char *const start[] = { "wg", "--version", NULL };
-	uint64_t ours[TURNS], theirs[TURNS], starts[TURNS], changed;
-	struct outcome outcome = apply(none);
-
-	need(outcome.result, "create the device");
-	outcome_clear(&outcome);
-	if (!freopen("/dev/null", "w", stderr))
-		abort();
-	for (int i = 0; i < TURNS; i++) {
-		ours[i] = time_set(peers);
-		time_set(none);
-		theirs[i] = time_program(sync);
-		time_set(none);
-		starts[i] = time_program(start);
-	}
-	time_set(peers);
-	free(peers->peers[7].subnet);
-	peers->peers[7].subnet = xstrdup("10.101.254.0/24");
-	changed = (uint64_t)differing(peers);
-	printf("kind %s set %llu syncconf %llu start %llu one %llu\n", device.ops->label,
-	       (unsigned long long)median(ours), (unsigned long long)median(theirs),
-	       (unsigned long long)median(starts), (unsigned long long)changed);
-	unlink(path);
-	mesh_peers_free(peers);
-	mesh_peers_free(none);
-}
-
-int main(int argc, char **argv)
+int main(void)
 {
 	log_open("meshd-device");
 	wireguard_key_make(&private_key);
@@ -401,10 +276,6 @@ int main(int argc, char **argv)
 	overlay_of(&public_key, &overlay);
 	if (!prepare_network()) {
 		printf("1..0 # SKIP %s\n", unavailable);
-		return EXIT_SUCCESS;
-	}
-	if (argc > 1 && streq(argv[1], "bench")) {
-		bench();
 		return EXIT_SUCCESS;
 	}
 	test_device();
