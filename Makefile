@@ -4,7 +4,7 @@
 #   make                 build into $(BUILD)
 #   make install         install; DESTDIR= PREFIX=/usr
 #   make install-client  install only ployzctl, its manuals, the guides, its completions and the JSON Schemas
-#   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
+#   make deb             build the Debian packages into $(BUILD)/deb/12; they also install on later systems
 #   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives, checksums and site;
 #                        KEY= signs it with that key of gpg; URL= is its address; ARCHITECTURES="amd64 arm64"
 #   make site            render the guides and the manual pages as HTML into $(BUILD)/site
@@ -24,7 +24,8 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, dns,
 #                        gateway, reach, stream, failover, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, standby, volume-memory, offsite, plan, scale, ship, status or release;
+#                        branch, freeze, standby, volume-memory, offsite, plan, scale, ship, status, release,
+#                        blog, desk, versus, page or demo;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-rivals    take Ployz, Nomad and Swarm through the same failures, and compare the failed requests and the
 #                        times; ROUNDS=3; SYSTEMS= and EVENTS= select some
@@ -36,7 +37,6 @@ VERSION := 0.6.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
-CC ?= cc
 CLANG ?= clang-22
 OBJCOPY ?= objcopy
 PKG_CONFIG ?= pkg-config
@@ -52,12 +52,26 @@ print_folder = $(if $(filter $(2),$(printed)),,$(eval printed += $(2))$(call pri
 printed :=
 say = $(if $(V),,@$(if $(and $(TERSE),$(filter CC CLANG,$(1))),$(call print_folder,$(1),$(dir $(2))),$(print)))
 
+# The compiler is cc, or else the gcc-16 that tests/setup/gcc installs. An older one is refused only when something is
+# compiled, because the set-up has to run without it.
+is_gcc_16 = $(shell [ "$$(echo __GNUC__ | $(1) -E -P - 2>/dev/null)" -ge 16 ] 2>/dev/null && echo yes)
+ifeq ($(origin CC),default)
+CC := $(if $(call is_gcc_16,cc),cc,gcc-16)
+endif
+ifeq ($(call is_gcc_16,$(CC)),yes)
+GCC = $(CC)
+else
+GCC = $(error cannot compile with $(CC): Ployz needs GCC 16 or newer; run `make setup` as root, or name one with CC=)
+endif
+
 # ccache is used if it can write its directory; CCACHE= turns it off. The objects do not name the clone's directory, so
 # all clones share them.
 ifeq ($(origin CCACHE),undefined)
 CCACHE := $(shell { dir=$$(ccache --get-config cache_dir) && mkdir -p "$$dir" && [ -w "$$dir" ]; } 2>/dev/null && echo ccache)
 endif
 export CCACHE_COMPILERCHECK ?= content
+# Debian's ccache does not know #embed, and would return the old object after a change of the embedded file.
+cache = $(if $(findstring #embed,$(file <$<)),,$(CCACHE))
 RELATIVE := -fdebug-prefix-map="$$PWD"=.
 
 # pkg-config runs once. Its errors are ignored, so that `make demo` works before the packages are installed.
@@ -77,10 +91,10 @@ SANITIZE := $(if $(SAN),-fsanitize=$(SAN) $(if $(filter address,$(subst $(comma)
 	-fsanitize-undefined-trap-on-error,-fno-sanitize-recover=all) -fno-omit-frame-pointer)
 override CFLAGS += $(STANDARD) $(WARNINGS) $(HARDENING) $(SANITIZE)
 override CPPFLAGS += -I. -D_GNU_SOURCE -DPLOYZ_VERSION='"$(VERSION)"' $(PKG_CFLAGS) -MMD -MP
-override LDFLAGS += -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed $(if $(SAN),-fsanitize=$(SAN))
-# Packed relocations save each daemon about 90 kB of memory. The linker of Debian 12 has them only for x86.
+override LDFLAGS += -fhardened -Wl,-z,noexecstack,--as-needed $(if $(SAN),-fsanitize=$(SAN))
+# Packed relocations save each daemon about 90 kB of memory. The binutils of Debian 12 know them only for x86.
 override LDFLAGS += $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-z pack-relative-relocs)
-# The package links libknot statically.
+# The sonames of libknot and libunistring differ between the releases of Debian. The package links both statically.
 KNOT_LIBS ?= -lknot
 LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -l:libunistring.a -lm -pthread
 
@@ -118,15 +132,10 @@ tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES) $(NEXT)/bin/open-store
 
 $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
-	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+	$(call say,CC,$<)$(cache) $(GCC) $(RELATIVE) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 
 # The changelog changes with VERSION.
 $(patsubst %.c,$(BUILD)/%.o,$(shell grep -rlsF --include='*.c' PLOYZ_VERSION lib tests $(PROGRAMS))): debian/changelog
-
-# The assembler includes these files, so neither the compiler nor ccache knows them.
-$(BUILD)/ployzctl/report/ui/assets.o $(BUILD)/ployzctl/cluster/setup/remote.o: export CCACHE_DISABLE := yes
-$(BUILD)/ployzctl/report/ui/assets.o: $(wildcard ployzctl/report/ui/page/*)
-$(BUILD)/ployzctl/cluster/setup/remote.o: ployzctl/cluster/setup/remote.sh
 
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
 	$(call say,AR,$@)rm -f $@ && ar rcs $@ $^
@@ -166,7 +175,7 @@ $(NEXT)/feature.c: lib/base/feature.c
 $(NEXT)/manifest.c: tests/lib/next/manifest.sed lib/model/manifest/manifest.c
 	@mkdir -p $(@D) && sed -f $^ >$@
 $(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
-	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+	$(call say,CC,$<)$(cache) $(GCC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 $(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -210,10 +219,10 @@ $(BUILD)/tool/linger: LIBS += -lnettle
 # Linked statically, because its image contains no libraries and no loader.
 $(BUILD)/tool/testsvc: tests/tool/testsvc.c tests/tool/wire.h
 	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) -I. $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
+	$(call say,LD,$@)$(GCC) -I. $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $< -lresolv -lnettle
 $(BUILD)/tests/lib/rivals/service: tests/lib/rivals/service.c
 	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
+	$(call say,LD,$@)$(GCC) $(STANDARD) -D_GNU_SOURCE -O2 $(WARNINGS) -static -pthread -o $@ $<
 
 # tests/unit/fuzz/NAME.c is a libFuzzer target; tests/unit/fuzz/DAEMON-NAME.c may use that daemon's files, in which main is
 # renamed. clang builds them in a separate directory, with sanitizers. A function that a target defines, such as a fake
@@ -228,7 +237,7 @@ fuzzers: $(FUZZERS)
 
 $(FUZZ)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
-	$(call say,CLANG,$<)$(CCACHE) $(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
+	$(call say,CLANG,$<)$(cache) $(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
 
 $(foreach program,$(PROGRAMS),$(FUZZ)/obj/$(program)/$(program).o): FUZZ_MAIN := -Dmain=program_main -Wno-missing-prototypes
 
@@ -260,14 +269,9 @@ demo: setup
 demo-end:
 	@BUILD=$(BUILD) tests/demo end
 
-# The releases of Debian that packages are built for and tested on.
-RELEASES = $(shell . tests/setup/mirror.sh && debian_release)
-deb: RELEASES = 12 13
-for_releases = set -e; export BUILD=$(BUILD); for release in $(RELEASES); do $(1); done
-
 deb:
 	@tests/setup/packages -l $(LOG) build system
-	@$(call for_releases,debian/build-package release $$release; debian/build-package check $$release)
+	@export BUILD=$(BUILD); debian/build-package release 12 && debian/build-package check 12
 
 site:
 	@tests/setup/packages -l $(LOG) site
@@ -278,17 +282,18 @@ dist:
 	@tests/setup/packages -l $(LOG) build system site
 	@BUILD=$(BUILD) KEY='$(KEY)' URL='$(URL)' TAG='$(TAG)' debian/dist $(ARCHITECTURES)
 
-# Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
+# Prerequisites of a lab: the package, made from the existing objects, and the root file systems of machines
+# with these releases of Debian.
+RELEASES = $(shell . tests/setup/mirror.sh && debian_release)
 lab-deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { \
-		$(call for_releases,debian/build-package test $$release; tests/setup/tree machine $$release >/dev/null); }
+	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { set -e; export BUILD=$(BUILD); debian/build-package test 12; \
+		for release in $(RELEASES); do tests/setup/tree machine $$release >/dev/null; done; }
 
 -include tests/tests.mk
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
-bench-release: $(BUILD)/tests/unit/agentd/filter
 bench-failover bench-quorum bench-fleet bench-release: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all

@@ -112,7 +112,7 @@ need-other-debians: need-system
 need-package: lab-deb
 
 need-previous-package:
-	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
+	@. tests/hosts/lab/lab.sh; lab_obstacle >/dev/null || BUILD=$(BUILD) debian/build-package previous 12
 
 need-lab-%:
 	@$(MAKE_QUIETLY) RELEASES=$* need-package

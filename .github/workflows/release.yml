@@ -1,5 +1,6 @@
-# Turns a tag such as v0.5.0 into a release of this repository. The secret PLOYZ_SIGNING_KEY may hold the output of
-# `gpg --export-secret-keys --armor ID` for a key without a passphrase; without it, nothing is signed.
+# Turns a tag such as v0.6.0 into a release of this repository. The secret PLOYZ_SIGNING_KEY may hold the output of
+# `gpg --export-secret-keys --armor ID` for a key without a passphrase; without it, nothing is signed. `make check` and
+# `make dist` take GCC 16 from Debian testing, and `make dist` builds against Debian 12 for both architectures.
 name: release
 on:
   push:

@@ -28,18 +28,24 @@ in_tree() {
 		exec chroot "$root" env -u TMPDIR LC_ALL=C.UTF-8 "$@"' sh "$@"
 }
 
-# debian_unpack MIRROR SUITE PACKAGE DIR [ARCHITECTURE]: downloads the package, verifies its signature, and unpacks it
-# into DIR/debs/root. DIR is absolute, and holds a private configuration of apt that shares only the keys and network
-# settings of this machine. Expired lists are accepted: those of sid are valid for only a week, and a program from an
-# outdated mirror is sufficient.
-debian_unpack() {
-	private_architecture=${5:-$(dpkg --print-architecture)}
-	mkdir -p "$4/lists/partial" "$4/cache/archives/partial" "$4/sources" "$4/debs"
-	chmod 755 "$4"
+# private_apt_lists MIRROR SUITE DIR [ARCHITECTURE]: prepares DIR for private_apt. DIR is absolute, and holds a private
+# configuration of apt that shares only the keys and network settings of this machine. Expired lists are accepted: those
+# of sid are valid for only a week, and a program from an outdated mirror is sufficient.
+private_apt_lists() {
+	private_architecture=${4:-$(dpkg --print-architecture)}
+	mkdir -p "$3/lists/partial" "$3/cache/archives/partial" "$3/sources"
+	chmod 755 "$3"
 	printf 'Types: deb\nURIs: %s\nSuites: %s\nComponents: main\nTargets: Packages\nSigned-By: %s\n' \
-		"$1" "$2" "$KEYRING" >"$4/sources/suite.sources"
-	rm -rf "$4"/debs/*
-	private_apt "$4" update -o Acquire::Retries=1 -o Acquire::http::Timeout=20 &&
+		"$1" "$2" "$KEYRING" >"$3/sources/suite.sources"
+	private_apt "$3" update -o Acquire::Retries=1 -o Acquire::http::Timeout=20
+}
+
+# debian_unpack MIRROR SUITE PACKAGE DIR [ARCHITECTURE]: downloads the package, verifies its signature, and unpacks it
+# into DIR/debs/root.
+debian_unpack() {
+	rm -rf "$4/debs"
+	mkdir -p "$4/debs"
+	private_apt_lists "$1" "$2" "$4" "${5-}" &&
 		(cd "$4/debs" && private_apt "$4" download "$3/$2") && dpkg-deb -x "$4"/debs/*.deb "$4/debs/root"
 }
 

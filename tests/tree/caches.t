@@ -68,8 +68,20 @@ exits 2 'and with a further warning'
 CCACHE_DIR=/proc/none make_here build/lib/base/share.o
 exits 0 'the build works without a cache'
 
+clone
+printf 'const char greeting[] = {\n#embed "greeting.txt"\n};\n' >lib/base/greeting.c
+for word in welcome goodbye; do
+	echo $word >lib/base/greeting.txt
+	# ccache does not trust a file that has just been written.
+	touch -d '1 minute ago' lib/base/greeting.c
+	make_here build/lib/base/greeting.o
+	ok "the object has the embedded word $word" grep -q $word build/lib/base/greeting.o
+	touch -d '30 seconds ago' build/lib/base/greeting.o
+done
+
 # --- the linters
 
+clone
 lints '0 clang-tidy shellcheck' 'the first clone is linted'
 clone
 lints 0 'the second one is not'

@@ -9,11 +9,9 @@
 #define ARCHIVE_MAX_BYTES (256u << 20)
 #define ADVICE_MAX_BYTES 1000
 
-__asm__(".pushsection .rodata\n"
-	"remote_script: .incbin \"ployzctl/cluster/setup/remote.sh\"\n"
-	".byte 0\n"
-	".popsection");
-extern const char remote_script[] __attribute__((visibility("hidden")));
+static const char remote_script[] = {
+#embed "remote.sh" suffix(, 0)
+};
 
 int remote_quorum(struct ployzctl *ctl, struct quorum_plan **ret, struct failure *failure)
 {

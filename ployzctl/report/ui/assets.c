@@ -1,37 +1,67 @@
-/* The files of the page, which the assembler puts into the program. */
+/* The files of the page, embedded in the program as strings. */
 #include "ployzctl/report/ui/ui.h"
 
-#define ASSETS(X)        \
-	X(index, html)   \
-	X(style, css)    \
-	X(icon, svg)     \
-	X(main, js)      \
-	X(store, js)     \
-	X(model, js)     \
-	X(dom, js)       \
-	X(format, js)    \
-	X(parts, js)     \
-	X(plot, js)      \
-	X(diagram, js)   \
-	X(timeline, js)  \
-	X(cluster, js)   \
-	X(namespace, js) \
-	X(deploys, js)   \
-	X(data, js)      \
-	X(logs, js)      \
-	X(schedules, js) \
-	X(certificates, js)
-
-#define EMBED(name, extension)                                                                    \
-	__asm__(".pushsection .rodata\n"                                                          \
-		"asset_" #name ": .incbin \"ployzctl/report/ui/page/" #name "." #extension "\"\n" \
-		".byte 0\n"                                                                       \
-		".popsection");                                                                   \
-	extern const char asset_##name[] __attribute__((visibility("hidden")));
-ASSETS(EMBED)
-
-#define ROW(name, extension) { "/" #name "." #extension, asset_##name },
-static const struct asset assets[] = { ASSETS(ROW) };
+/* clang-format off */
+static const struct asset assets[] = {
+	{ "/index.html", (const char[]){
+#embed "page/index.html" suffix(, 0)
+	} },
+	{ "/style.css", (const char[]){
+#embed "page/style.css" suffix(, 0)
+	} },
+	{ "/icon.svg", (const char[]){
+#embed "page/icon.svg" suffix(, 0)
+	} },
+	{ "/main.js", (const char[]){
+#embed "page/main.js" suffix(, 0)
+	} },
+	{ "/store.js", (const char[]){
+#embed "page/store.js" suffix(, 0)
+	} },
+	{ "/model.js", (const char[]){
+#embed "page/model.js" suffix(, 0)
+	} },
+	{ "/dom.js", (const char[]){
+#embed "page/dom.js" suffix(, 0)
+	} },
+	{ "/format.js", (const char[]){
+#embed "page/format.js" suffix(, 0)
+	} },
+	{ "/parts.js", (const char[]){
+#embed "page/parts.js" suffix(, 0)
+	} },
+	{ "/plot.js", (const char[]){
+#embed "page/plot.js" suffix(, 0)
+	} },
+	{ "/diagram.js", (const char[]){
+#embed "page/diagram.js" suffix(, 0)
+	} },
+	{ "/timeline.js", (const char[]){
+#embed "page/timeline.js" suffix(, 0)
+	} },
+	{ "/cluster.js", (const char[]){
+#embed "page/cluster.js" suffix(, 0)
+	} },
+	{ "/namespace.js", (const char[]){
+#embed "page/namespace.js" suffix(, 0)
+	} },
+	{ "/deploys.js", (const char[]){
+#embed "page/deploys.js" suffix(, 0)
+	} },
+	{ "/data.js", (const char[]){
+#embed "page/data.js" suffix(, 0)
+	} },
+	{ "/logs.js", (const char[]){
+#embed "page/logs.js" suffix(, 0)
+	} },
+	{ "/schedules.js", (const char[]){
+#embed "page/schedules.js" suffix(, 0)
+	} },
+	{ "/certificates.js", (const char[]){
+#embed "page/certificates.js" suffix(, 0)
+	} },
+};
+/* clang-format on */
 
 const struct asset *assets_find(const char *path)
 {

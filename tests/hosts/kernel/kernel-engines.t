@@ -14,7 +14,7 @@ lab_tree=$(tests/setup/tree virtual 13) || bail 'cannot make the tree of Debian 
 make_disk() {
 	mkdir -p "$lab/m1/upper" "$lab/m1/work" "$lab/m1/cgroups" "$guest_root" &&
 		mount -t overlay -o "lowerdir=$lab_tree,upperdir=$lab/m1/upper,workdir=$lab/m1/work" plt-lab "$guest_root" &&
-		cp "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$guest_root$LAB_DEB" && lab_offline m1 dpkg --install $LAB_DEB &&
+		cp "$BUILD/deb/12"/ployz_*.deb "$guest_root$LAB_DEB" && lab_offline m1 dpkg --install $LAB_DEB &&
 		lab_offline m1 systemctl disable docker.service containerd.service &&
 		cp --parents tests/lib/tap.sh tests/lib/fixture.sh tests/hosts/kernel/kernel-guest "$guest_root/root" || return
 	echo m1 >"$guest_root/etc/hostname"

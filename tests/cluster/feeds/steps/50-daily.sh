@@ -3,10 +3,9 @@
 # Does the daily tasks through ssh, from the test's own network, with only the files of the client package.
 . tests/lib/sshd.sh
 . tests/lib/typing.sh
-. tests/setup/mirror.sh
 
 home=$work/workstation
-dpkg-deb --extract "$BUILD/deb/$(debian_release)"/ployzctl_*.deb "$home" || bail 'cannot unpack the client package'
+dpkg-deb --extract "$BUILD/deb/12"/ployzctl_*.deb "$home" || bail 'cannot unpack the client package'
 remote() {
 	HOME=$home "$home/usr/bin/ployzctl" "$@"
 }
