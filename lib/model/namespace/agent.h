@@ -292,7 +292,7 @@ struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on prog
 	int64_t since_ms; /* maximum age of the lines; -1: no limit */
 	bool stop;	  /* ends the stream */
 	/* 1, 2, …: the lines come in the answers instead, one page for each request. The last page
-	 * may be requested again. An older agentd ignores this field and those below. */
+	 * may be requested again. */
 	int64_t page;
 	int history;	     /* enum log_history */
 	char *since, *until; /* RFC 3339, or NULL; `since` replaces `since_ms` */

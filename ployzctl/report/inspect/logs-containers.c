@@ -1,20 +1,13 @@
 /* Prints a feed of containers' output until it ends. */
 #include "ployzctl/report/inspect/logs.h"
 
+#define LOGS_FLUSH_USEC 1000000ULL
+
 struct printing {
 	struct logs_query *query;
-	char **older;  /* the machines that cannot send the requested history */
 	bool complete; /* every stream has ended */
 	int code;
 };
-
-static void note_older(const char *machines)
-{
-	terminal_line(stderr,
-		      "ployzctl: the older agentd on %s sends only the lines of current instances, "
-		      "without their times",
-		      machines);
-}
 
 static void on_line(const struct progress *line, void *userdata)
 {
@@ -24,10 +17,8 @@ static void on_line(const struct progress *line, void *userdata)
 }
 
 static void on_notice(enum logs_notice notice, const char *machine, const char *text,
-		      void *userdata)
+		      _unused_ void *userdata)
 {
-	struct printing *printing = userdata;
-
 	if (notice == LOGS_GAP)
 		terminal_line(stderr, "ployzctl: %s", text);
 	if (notice == LOGS_REACHABLE)
@@ -37,11 +28,6 @@ static void on_notice(enum logs_notice notice, const char *machine, const char *
 			      "ployzctl: the stream from machine %s was interrupted; continuing "
 			      "after the time of its last line",
 			      machine);
-	if (notice != LOGS_OLDER || strv_contains(printing->older, machine))
-		return;
-	strv_push(&printing->older, xstrdup(machine));
-	if (printing->query->options.follow)
-		note_older(machine);
 }
 
 static void on_failure(const struct failure *failure, void *userdata)
@@ -89,10 +75,6 @@ int logs_containers(struct logs_query *query)
 		query->outputs[i].removal = at ? agent_logs_removal(at->head) : 0;
 	}
 	feed = logs_feed_new(query, machines, &reader, &printing);
-	if (!feed)
-		return session_refuse(
-			FAILURE_UNREACHABLE, NEXT_STATUS,
-			"cannot subscribe to container output: the local bus is not connected");
 	ctl->interrupted = on_interrupt;
 	ctl->interrupted_data = query;
 	code = await_end(ctl);
@@ -101,11 +83,5 @@ int logs_containers(struct logs_query *query)
 	logs_feed_free(feed);
 	if (!printing.complete)
 		bus_flush(ctl->bus, LOGS_FLUSH_USEC);
-	if (printing.older && !query->options.follow) {
-		_cleanup_free_ char *older = strv_join(printing.older, ", ");
-
-		note_older(older);
-	}
-	strv_free(printing.older);
 	return code;
 }

@@ -1,17 +1,13 @@
 /* Reads the output of services from all machines, and merges it by time. Each machine sends its
- * lines in order, one page for each request, so at most one page of each is in memory. An older
- * agentd publishes its lines instead, without times, and they are passed on as they arrive. */
+ * lines in order, one page for each request, so at most one page of each is in memory. */
 #include "ployzctl/report/inspect/logs.h"
 
-#define RENEW_USEC (10 * 1000000ULL) /* a stream expires 30 s after the last request */
+#define RETRY_USEC (10 * 1000000ULL) /* for a machine that has failed */
 #define PAGE_USEC (10 * 1000000ULL)  /* agentd waits up to 4 s for new lines */
-/* After this many renewals without output, assume that the end event was lost. */
-#define IDLE_RENEWALS_MAX 3
 
 enum source_state {
 	SOURCE_BACKLOG, /* its next line may be older than those of the others */
 	SOURCE_FOLLOWING,
-	SOURCE_PUBLISHING, /* an older agentd */
 	SOURCE_FAILING,	   /* the error was reported, and the request is repeated */
 	SOURCE_ENDED,
 };
@@ -29,15 +25,11 @@ struct source {
 	struct agent_streaming *page;
 	size_t next;	      /* index of the first line that has not been printed */
 	uint64_t resume_usec; /* where a new stream continues, on the machine's clock; 0: unknown */
-	bool published_all;   /* the end event may overtake the answer */
-	unsigned quiet;	      /* if publishing: number of renewals since the last line */
-	uint64_t renewed_usec; /* if publishing: CLOCK_BOOTTIME of the last answer */
 };
 struct feed_output {
 	struct logs_feed *feed;
 	struct logs_output *wanted;
 	char *id;
-	struct bus_subscription *events;
 	struct map
 		counts; /* SERVICE/SLOT → int64_t: lines of all machines that are still to come */
 };
@@ -49,7 +41,7 @@ struct logs_feed {
 	struct feed_output *outputs;
 	struct source *sources;
 	size_t n_sources;
-	struct timer *renew;
+	struct timer *retry;
 };
 
 static void on_answer(const struct failure *failure, void *answer, void *userdata);
@@ -92,12 +84,6 @@ static void ask(struct source *source)
 		.removal = wanted->removal,
 	};
 
-	/* If an older agentd has restarted, the renewal creates a new stream. */
-	if (source->renewed_usec) {
-		request.tail = -1;
-		request.since = NULL;
-		request.since_ms = (int64_t)((boot_now_usec() - source->renewed_usec) / 1000);
-	}
 	bus_ask(query->ctl->bus, SUBJECT_AGENT_LOGS, source->machine, &request,
 		source->pages ? PAGE_USEC : REQUEST_USEC, on_answer, source, &source->request);
 }
@@ -120,15 +106,12 @@ static void notify(const struct source *source, enum logs_notice notice, const c
 	source->feed->reader->notice(notice, source->machine, text, source->feed->userdata);
 }
 
-static _printf_(4, 5) void fail(const struct source *source, enum failure_code code,
-				const char *hint, const char *format, ...)
+static void report_error(const struct source *source, const char *error)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	va_list args;
 
-	va_start(args, format);
-	failure_vset(&failure, code, hint, format, args);
-	va_end(args);
+	failure_set(&failure, FAILURE_ENGINE, "repeat the command, or run `ployzctl doctor`", "%s",
+		    error);
 	source->feed->reader->failure(&failure, source->feed->userdata);
 }
 
@@ -237,15 +220,13 @@ static void take_page(struct source *source, const struct agent_streaming *page)
 	source->page = codec_copy(&agent_streaming_schema, page);
 	source->next = 0;
 	source->pages++;
-	source->renewed_usec = 0;
 	for (size_t i = 0; !source->feed->query->printed && i < page->n_counts; i++)
 		*count_of(source->output, page->counts[i].service, page->counts[i].slot) +=
 			page->counts[i].lines;
 	for (char **gap = page->gaps; gap && *gap; gap++)
 		notify(source, LOGS_GAP, *gap);
 	for (char **error = page->errors; error && *error; error++)
-		fail(source, FAILURE_ENGINE, "repeat the command, or run `ployzctl doctor`", "%s",
-		     *error);
+		report_error(source, *error);
 	/* New lines of several instances are in the order of their arrival. */
 	for (size_t i = 0; i < page->n_lines; i++)
 		resume_after(source, page->lines[i].written);
@@ -254,31 +235,6 @@ static void take_page(struct source *source, const struct agent_streaming *page)
 		resume_after(source, page->opened);
 		source->state = follows(source) ? SOURCE_FOLLOWING : SOURCE_ENDED;
 	}
-}
-
-static bool needs_pages(const struct logs_feed *feed)
-{
-	return feed->query->options.grep || feed->query->options.until;
-}
-
-static void take_older(struct source *source)
-{
-	if (needs_pages(source->feed)) {
-		fail(source, FAILURE_NOT_READY,
-		     "upgrade Ployz on that machine, or omit these options",
-		     "cannot show the output of machine %s: its agentd does not support "
-		     "--grep and --until",
-		     source->machine);
-		stop(source);
-		bus_flush(source->feed->query->ctl->bus, LOGS_FLUSH_USEC);
-		source->state = SOURCE_ENDED;
-		return;
-	}
-	if (history_of(source) != LOG_HISTORY_NONE)
-		notify(source, LOGS_OLDER, NULL);
-	source->pages = 0;
-	source->renewed_usec = boot_now_usec();
-	source->state = source->published_all ? SOURCE_ENDED : SOURCE_PUBLISHING;
 }
 
 static void take_failure(struct source *source, const struct failure *failure)
@@ -326,70 +282,26 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 	source->repeated = false;
 	source->refused = false;
 	source->output->wanted->instances += page->instances;
-	if (page->page)
-		take_page(source, page);
-	else if (source->state != SOURCE_ENDED)
-		take_older(source);
+	take_page(source, page);
 	advance(source->feed);
 }
 
-static void on_event(const struct bus_message *message, void *userdata)
-{
-	const struct feed_output *output = userdata;
-	struct logs_feed *feed = output->feed;
-	_cleanup_(progress_freep) struct progress *event = NULL;
-
-	/* Any client can request the output of another namespace under this stream's id. */
-	if (needs_pages(feed) || !bus_is_event(message) ||
-	    codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT,
-			(void **)&event, NULL) < 0 ||
-	    (event->ns && !streq(event->ns, output->wanted->target.ns)))
-		return;
-	if (event->kind == PROGRESS_LINE)
-		print_selected(output, event);
-	for (size_t i = 0; i < feed->n_sources; i++) {
-		struct source *source = &feed->sources[i];
-
-		if (source->output != output || !streq(source->machine, event->machine))
-			continue;
-		source->quiet = 0;
-		source->published_all |= event->kind == PROGRESS_END;
-		if (source->published_all && source->state == SOURCE_PUBLISHING)
-			source->state = SOURCE_ENDED;
-	}
-	advance(feed);
-}
-
-static void renew(void *userdata)
+static void retry(void *userdata)
 {
 	struct logs_feed *feed = userdata;
 
-	for (size_t i = 0; i < feed->n_sources; i++) {
-		struct source *source = &feed->sources[i];
-
-		if (source->request ||
-		    (source->state != SOURCE_PUBLISHING && source->state != SOURCE_FAILING))
-			continue;
-		if (feed->query->options.follow || ++source->quiet < IDLE_RENEWALS_MAX) {
-			ask(source);
-			continue;
-		}
-		fail(source, FAILURE_TIMEOUT, "repeat the command",
-		     "cannot show all output from machine %s: the stream was interrupted",
-		     source->machine);
-		source->state = SOURCE_ENDED;
-	}
-	timer_arm(feed->renew, RENEW_USEC);
+	for (size_t i = 0; i < feed->n_sources; i++)
+		if (!feed->sources[i].request && feed->sources[i].state == SOURCE_FAILING)
+			ask(&feed->sources[i]);
+	timer_arm(feed->retry, RETRY_USEC);
 	advance(feed);
 }
 
 /* --- start and end */
 
-static int open_output(struct logs_feed *feed, size_t index)
+static void open_output(struct logs_feed *feed, size_t index)
 {
 	struct feed_output *output = &feed->outputs[index];
-	struct ployzctl *ctl = feed->query->ctl;
-	_cleanup_free_ char *subject = NULL;
 
 	*output = (struct feed_output){ .feed = feed,
 					.wanted = &feed->query->outputs[index],
@@ -397,8 +309,6 @@ static int open_output(struct logs_feed *feed, size_t index)
 	for (char **machine = feed->machines; machine && *machine; machine++)
 		*array_add(feed->sources, feed->n_sources) =
 			(struct source){ .feed = feed, .output = output, .machine = *machine };
-	subject = subject_make(SUBJECT_PROGRESS, ctl->local, output->id);
-	return bus_subscribe(ctl->bus, subject, on_event, output, &output->events);
 }
 
 void logs_feed_free(struct logs_feed *feed)
@@ -412,14 +322,13 @@ void logs_feed_free(struct logs_feed *feed)
 		agent_streaming_free(feed->sources[i].page);
 	}
 	for (size_t i = 0; i < feed->query->n_outputs; i++) {
-		bus_subscription_free(feed->outputs[i].events);
 		map_clear(&feed->outputs[i].counts, free);
 		free(feed->outputs[i].id);
 	}
 	free(feed->sources);
 	free(feed->outputs);
 	strv_free(feed->machines);
-	timer_free(feed->renew);
+	timer_free(feed->retry);
 	free(feed);
 }
 
@@ -434,13 +343,10 @@ struct logs_feed *logs_feed_new(struct logs_query *query, char *const *machines,
 		.userdata = userdata,
 		.machines = strv_copy(machines),
 		.outputs = xcalloc(query->n_outputs, sizeof(struct feed_output)),
-		.renew = timer_new(query->ctl->loop, renew, feed),
+		.retry = timer_new(query->ctl->loop, retry, feed),
 	};
 	for (size_t i = 0; i < query->n_outputs; i++)
-		if (open_output(feed, i) < 0) {
-			logs_feed_free(feed);
-			return NULL;
-		}
-	renew(feed);
+		open_output(feed, i);
+	retry(feed);
 	return feed;
 }

@@ -45,13 +45,11 @@ void logs_print(struct logs_query *query, const struct progress *line);
 
 /* --- logs-feed.c, which also serves the page of `ployzctl ui` */
 
-#define LOGS_FLUSH_USEC 1000000ULL
 
 enum logs_notice {
-	LOGS_OPENED,	/* the machine has opened or renewed the stream */
+	LOGS_OPENED,	/* the machine has opened the stream */
 	LOGS_REACHABLE, /* it answers again after a failure */
 	LOGS_RESUMED,	/* it has lost the stream, which continues after its last line */
-	LOGS_OLDER,	/* its agentd cannot send the requested history; this may repeat */
 	LOGS_GAP,	/* the text states which lines are missing */
 };
 /* No function may free the feed. */
@@ -64,7 +62,7 @@ struct logs_reader {
 	bool (*wants_more)(bool ended, void *userdata);
 };
 struct logs_feed;
-/* Borrows the query and the reader. Returns NULL if the local bus is not connected. */
+/* Borrows the query and the reader. */
 struct logs_feed *logs_feed_new(struct logs_query *query, char *const *machines,
 				const struct logs_reader *reader, void *userdata);
 /* Also asks the machines to stop their streams. */

@@ -65,10 +65,9 @@ static void follow(struct tail *tail, char *machine)
 		source = xmalloc(sizeof(*source));
 		*source = (struct source){ .tail = tail, .machine = xstrdup(machine) };
 		map_put(&tail->sources, machine, source);
-	}
-	if (!source->feed)
 		source->feed =
 			logs_feed_new(&tail->query, (char *[]){ machine, NULL }, &reader, source);
+	}
 }
 
 static void source_free(void *value)

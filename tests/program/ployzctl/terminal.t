@@ -82,22 +82,9 @@ answer placerd.plan '{"error":{"code":"REFUSED","message":"'"$evil"'","hint":"'"
 printf 'namespace: shop\nservices: {web: {image: x}}\n' >"$work/shop.yaml"
 shown "control sequences in a daemon's error" plan -f "$work/shop.yaml"
 
-# Output of instances. `speaker` sends it to the first requester and exits.
-answer agentd.logs '{"ok":{"streams":1}}'
+# Output of instances.
 line='{"kind":"line","machine":"m1","namespace":"shop","service":"web","slot":0,"instance":"i","message":"'"$evil"'"'
-cat >"$work/speaker" <<END
-while :; do
-	id=\$(sed -n 's/.*"stream":"\([a-z2-7]*\)".*/\1/p' "$work/requests.agentd.logs" | tail -n 1)
-	if [ -n "\$id" ] && [ "\$id" != "\${last-}" ]; then
-		last=\$id
-		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '$line}'
-		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '$line,"bytes":"/wAbWzMxbQ=="}'
-		"$bus" "$bus_url" publish "ployz.v1.progress.m1.\$id" '{"kind":"end","machine":"m1","slot":-1}'
-	fi
-	sleep 0.05
-done
-END
-start "$work/speaker.log" sh "$work/speaker"
+answer agentd.logs '{"ok":{"instances":1,"page":1,"caught_up":true,"lines":['"$line},$line"',"bytes":"/wAbWzMxbQ=="}]}}'
 shown 'control sequences in the output of a container' logs web
 run ployzctl --bus "$bus_url" --machine m1 logs --raw web
 exits 0 'logs --raw'
