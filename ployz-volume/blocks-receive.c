@@ -282,14 +282,6 @@ static int receive_link(struct reception *rx)
 
 /* --- the pass */
 
-bool blocks_arrive(int stream)
-{
-	uint16_t mark = 0;
-
-	return recv(stream, &mark, sizeof(mark), MSG_PEEK | MSG_WAITALL) == sizeof(mark) &&
-	       mark == BLOCKS_MARK;
-}
-
 static int greet(struct reception *rx)
 {
 	const struct work *work = rx->work;
@@ -307,7 +299,7 @@ static int greet(struct reception *rx)
 	rx->requests = frame_open_spool(work->state);
 	if (!rx->in || !rx->out || !rx->requests)
 		return -errno;
-	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || next_frame(rx, &frame) < 0 ||
+	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || mark != BLOCKS_MARK || next_frame(rx, &frame) < 0 ||
 	    (frame.kind != FRAME_HELLO && frame.kind != FRAME_FINAL &&
 	     frame.kind != FRAME_CONTINUE))
 		return stream_result(rx, -EPROTO);

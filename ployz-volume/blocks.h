@@ -136,8 +136,7 @@ int sums_finish(struct sums_writer *writer, const struct stat *st, struct summar
 
 /* --- frames.c; its int functions return 0 or a negative errno */
 
-/* Precedes the first frame. No path of a removal is this long, so an older sender never sends it.
- */
+/* Precedes the first frame. */
 #define BLOCKS_MARK UINT16_MAX
 
 enum frame_kind {
@@ -215,8 +214,6 @@ int partial_prune(FILE *requests, struct failure *failure);
 int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure);
 
 struct reception;
-/* Returns whether the stream continues with blocks; an older sender leaves them to rsync. */
-bool blocks_arrive(int stream);
 /* Receives the contents. *ret is set in any case. */
 int blocks_receive(const struct work *work, struct reception **ret, struct failure *failure);
 /* Reads the files that rsync has changed since, so that the final pass need not. */

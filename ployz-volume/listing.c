@@ -133,7 +133,6 @@ static void count_change(struct merge *m, const struct stat *st, bool linked)
 		return;
 	changes->size_bytes += st->st_size;
 	changes->hole_bytes += MAX2(st->st_size - st->st_blocks * S_BLKSIZE, 0);
-	changes->largest_bytes = MAX2(changes->largest_bytes, st->st_size);
 }
 
 /* Compares the entry with its old record, and returns the flags that follow from that. */

@@ -283,7 +283,6 @@ struct changes {
 	int64_t files;
 	int64_t size_bytes;
 	int64_t hole_bytes;    /* the part of `size_bytes` that occupies no disk space */
-	int64_t largest_bytes; /* size of the largest file */
 	bool first;	       /* there was no earlier pass */
 	bool follows;	       /* an earlier pass has succeeded */
 	bool unsynced;	       /* set by the caller: no sync follows the listing */

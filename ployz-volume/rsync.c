@@ -10,10 +10,6 @@
 
 #define RECEIVER (CAN_WRITE | CAN(SYS_CHROOT) | CAN(SETUID) | CAN(SETGID))
 
-/* Databases change single pages, and rsync's own blocks for a large file span several. Above the
- * limit, the checksums of such small blocks would need too much memory. */
-#define PAGE_BYTES 8192
-#define PAGED_FILE_MAX (4ll << 30)
 #define STALL_MS 5000 /* the sender is interrupted after this long without progress */
 
 /* clang-format off */
@@ -23,6 +19,9 @@ static const char *const send_options[] = {
 	"--from0", "--files-from=-", "--ignore-missing-args", "--force",
 	"--filter=+x_user.*", "--filter=+x_security.capability", "--filter=-x_*",
 	"--delete", /* passes the filter to the receiver; deletes nothing without recursion */
+	/* The receiver has the contents. If a file has changed its size since, rsync adds its new
+	 * end or skips it, and the next pass sends it. */
+	"--size-only", "--append",
 	"--no-motd", "--sockopts=TCP_NODELAY",
 	"--timeout=600",
 	NULL,
@@ -100,41 +99,10 @@ static int run_wait(struct run *run, struct failure *failure)
 	return verdict_judge(&verdict, status, failure);
 }
 
-/* For an older receiver, rsync also sends the contents. */
-static void add_content_options(char ***argv, const struct changes *changes,
-				const struct volume_job *job)
+static char **send_command(int64_t rate)
 {
-	strv_push(argv, xstrdup("--ignore-times")); /* the listing decides what has changed */
-	/* --inplace needs no space for a second copy, and leaves no temporary file. Together with
-	 * --sparse, rsync 3.2 keeps the old end of a file that now ends with zeros. */
-	strv_push(argv, xstrdup(changes->hole_bytes > 0 ? "--sparse" : "--inplace"));
-	/* rsync sends holes as zeros. The later passes determine the pause, and are limited by the
-	 * checksums on a fast link, so the cheapest compression costs them little. */
-	if ((!job->local && (!changes->first || job->basis)) ||
-	    changes->hole_bytes > changes->size_bytes / 2) {
-		strv_push(argv, xstrdup("--compress"));
-		strv_push(argv, xstrdup("--compress-choice=zstd"));
-		strv_push(argv, xstrdup("--compress-level=1"));
-	}
-	if (job->basis && changes->first)
-		strv_push(argv, xstrdup("--copy-dest=" SANDBOX_BASIS_PARENT));
-	if (changes->largest_bytes <= PAGED_FILE_MAX)
-		strv_push(argv, xasprintf("--block-size=%d", PAGE_BYTES));
-}
-
-static char **send_command(const struct changes *changes, const struct volume_job *job)
-{
-	int64_t rate = job->rate;
 	char **argv = strv_copy((char *const *)send_options);
 
-	/* The receiver has the contents. If a file has changed its size since, rsync adds its new
-	 * end or skips it, and the next pass sends it. */
-	if (job->blocks) {
-		strv_push(&argv, xstrdup("--size-only"));
-		strv_push(&argv, xstrdup("--append"));
-	} else {
-		add_content_options(&argv, changes, job);
-	}
 	if (rate > 0)
 		strv_push(&argv, xasprintf("--bwlimit=%lld",
 					   (long long)MIN2(MAX2(rate / 1024, 1), INT_MAX / 1024)));
@@ -150,7 +118,7 @@ void rsync_add_path(FILE *paths, const char *path)
 
 int rsync_send(const struct work *work, const struct changes *changes, struct failure *failure)
 {
-	_cleanup_(strv_freep) char **argv = send_command(changes, work->job);
+	_cleanup_(strv_freep) char **argv = send_command(work->job->rate);
 	struct relay relay;
 	struct run run;
 	int r;

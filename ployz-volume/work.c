@@ -105,23 +105,6 @@ static int run_sync(_unused_ const struct work *work, struct failure *failure)
 	return 0;
 }
 
-static int add_path(const struct change *change, void *paths)
-{
-	rsync_add_path(paths, change->path);
-	return 0;
-}
-
-/* An older receiver expects only the removals before rsync. */
-static int send_removals(const struct work *work, const struct changes *changes,
-			 struct failure *failure)
-{
-	_cleanup_(fclosep) FILE *out = frame_open_stream(work->stream, "w");
-	int r = out ? listing_each(changes, add_path, changes->paths) : -errno;
-
-	r = r ?: removal_copy(changes->removals, out) ?: frame_flush(out);
-	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
-}
-
 static int excuse_abandoned(const struct work *work, struct failure *failure)
 {
 	work->report->ended_early = true;
@@ -160,12 +143,12 @@ static int run_send(const struct work *work, struct failure *failure)
 		r = check_listing(work, failure);
 	if (r == 0)
 		r = listing_compare(work->state, job->listing, SANDBOX_VOLUME, &changes, failure);
-	work->report->total_bytes = changes.size_bytes - (job->blocks ? changes.hole_bytes : 0);
+	work->report->total_bytes = changes.size_bytes - changes.hole_bytes;
 	work->report->files = changes.files;
 	if (r == 0 && !job->frozen)
 		r = sync_source(work, failure);
 	if (r == 0)
-		r = (job->blocks ? blocks_send : send_removals)(work, &changes, failure);
+		r = blocks_send(work, &changes, failure);
 	if (r == 0)
 		r = rsync_send(work, &changes, failure);
 	/* The listing stays pending, so the next pass repeats all of this one. */
@@ -174,35 +157,22 @@ static int run_send(const struct work *work, struct failure *failure)
 	return r < 0 ? r : listing_commit(&changes, failure);
 }
 
-/* rsync's bytes follow at once, so nothing is read ahead. */
-static int receive_removals(const struct work *work, struct failure *failure)
-{
-	_cleanup_(fclosep) FILE *in = frame_open_stream(work->stream, "r");
-
-	if (!in)
-		return fail_errno(failure, errno, "read from the stream");
-	setbuf(in, NULL);
-	return removal_receive(in, failure);
-}
-
 static int run_receive(const struct work *work, struct failure *failure)
 {
 	_cleanup_(reception_freep) struct reception *reception = NULL;
 	int r = lock_volume(failure);
 
 	if (r == 0)
-		r = blocks_arrive(work->stream) ? blocks_receive(work, &reception, failure)
-						: receive_removals(work, failure);
+		r = blocks_receive(work, &reception, failure);
 	if (r == 0)
 		r = rsync_receive(work, failure);
-	/* Without blocks, only the sender knows whether another pass follows. */
-	if (r == VERDICT_ABANDONED && !(reception && reception_is_final(reception)))
+	if (r == VERDICT_ABANDONED && !reception_is_final(reception))
 		r = excuse_abandoned(work, failure);
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
 	if (r == 0)
 		r = work_sync_volume(failure);
-	return r == 0 && reception ? blocks_settle(reception, failure) : r;
+	return r == 0 ? blocks_settle(reception, failure) : r;
 }
 
 /* There are sums only if the passes have sent blocks. */

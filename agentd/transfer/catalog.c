@@ -275,11 +275,6 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	catalog->call = call;
 	catalog->wait = timer_new(agentd->daemon->loop, catalog_poll, agentd);
 	codec_init(&volume_listed_schema, &catalog->listed);
-	catalog->listed.verifies = true;
-	catalog->listed.promotes = true;
-	catalog->listed.resumes = true;
-	catalog->listed.marks = true;
-	catalog->listed.continues = true;
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
 	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }

@@ -50,7 +50,6 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	}
 	ticket.pass = transfer->passes + 1;
 	ticket.basis = transfer->source;
-	ticket.blocks = true;
 	ticket.standby = xstrdup(transfer_standby(transfer));
 	ticket.keeps = transfer_keeps_listing(transfer);
 	ticket.continues = xstrdup(transfer->continues);
@@ -112,7 +111,6 @@ static void on_connected(int fd, void *userdata)
 				  .listing = transfer->listing,
 				  .pass = transfer->passes + 1,
 				  .basis = transfer->send->ticket.basis,
-				  .blocks = transfer->send->ticket.blocks,
 				  .continues = transfer->continues,
 				  .final = transfer->send->final,
 				  .local = transfer->send->local,

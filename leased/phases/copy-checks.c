@@ -21,7 +21,7 @@ static enum phase_result compare(struct rollout *r, struct move *move)
 	const struct volume_step *target = move->sides[SIDE_TARGET].rpc.answer;
 	struct volume_move *evidence = move->evidence;
 	const bool same_bytes = source->contents ? streq(source->contents, target->contents)
-						 : !target->contents && !move->verifies;
+						 : !target->contents && move->method == METHOD_STREAM;
 
 	if (!same_bytes && target->suspect)
 		return refuse_contents(r, move, target->suspect);

@@ -49,7 +49,7 @@ static enum phase_result clone_copy(struct rollout *r, struct move *move)
 	if (result != PHASE_DONE || move->confirmed)
 		return result;
 	move->confirmed = true;
-	move_take_proof(move->evidence, step, move->method == METHOD_SNAPSHOT || move->verifies);
+	move_take_proof(move->evidence, step, true);
 	move->evidence->final_ms = (int64_t)((r->now_usec - r->transfer_usec) / 1000);
 	rollout_note(r, "volume %s cloned on %s in %lld ms", move->volume->name, move->survey.to,
 		     (long long)move->evidence->final_ms);

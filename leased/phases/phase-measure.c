@@ -126,8 +126,6 @@ static enum phase_result take(struct rollout *r, size_t index)
 	if (move_check_data(&move->survey, r->head, r->manifest, &failure) < 0)
 		return rollout_fail(r, &failure);
 	move->method = move_method(&move->survey);
-	move->verifies = move->method != METHOD_STREAM && move->survey.source->verifies &&
-			 move->survey.target->verifies;
 	move->resumable = move_is_resumable(&move->survey);
 	if (marks_take(r, move, retired, &failure) < 0)
 		return rollout_fail(r, &failure);
@@ -170,14 +168,11 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 	_cleanup_free_ char *pause = move_pause_text(surveys, r->n_moves);
 
 	for (size_t i = 0; i < r->n_moves; i++) {
-		_cleanup_free_ char *warning = move_unverified(&surveys[i]);
 		_cleanup_(strv_freep) char **notes = move_notes(&surveys[i]);
 		_cleanup_free_ char *little_room = move_room_warning(surveys, r->n_moves, i);
 
 		for (char **note = notes; note && *note; note++)
 			rollout_note(r, "%s", *note);
-		if (warning)
-			rollout_note(r, "warning: %s", warning);
 		if (little_room)
 			rollout_note(r, "warning: %s", little_room);
 		if (surveys[i].standby && captures_kind(r) == CAPTURE_EXPORT)

@@ -312,7 +312,7 @@ const struct volume_copy *change_snapshot(const struct rollout *r)
 		return NULL;
 	p = rollout_participant(r, change->machine);
 	listed = p ? p->rpc.answer : NULL;
-	for (size_t i = 0; listed && listed->promotes && i < listed->n_copies; i++)
+	for (size_t i = 0; listed && i < listed->n_copies; i++)
 		if (listed->copies[i].capture &&
 		    streq(listed->copies[i].engine_name, change->source))
 			return &listed->copies[i];

@@ -29,15 +29,9 @@ uint64_t freezes_limit_usec(const struct rollout *r)
 {
 	uint64_t usec = 0;
 
-	for (size_t i = 0; i < r->n_moves; i++) {
-		const struct move *move = r->moves[i];
-
-		if (!is_limited(move))
-			continue;
-		if (!move->survey.source->continues)
-			return FREEZE_USEC;
-		usec = MAX2(usec, max_pause_of(r, move));
-	}
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (is_limited(r->moves[i]))
+			usec = MAX2(usec, max_pause_of(r, r->moves[i]));
 	if (r->request->max_pause)
 		return r->request->max_pause;
 	return usec ?: FREEZE_USEC;

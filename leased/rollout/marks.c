@@ -28,13 +28,13 @@ static int check_standbys(const struct rollout *r, const struct move *move, stru
 static int take_capture(const struct rollout *r, struct move *move, struct failure *failure)
 {
 	const struct move_survey *survey = &move->survey;
-	const bool marked = captures_kind(r) == CAPTURE_EXPORT && survey->source->marks &&
+	const bool marked = captures_kind(r) == CAPTURE_EXPORT &&
 			    strv_contains(r->request->capture->marked, survey->volume);
 
 	if (survey->standby) {
-		move->mark = survey->source->marks ? survey->to : NULL;
+		move->mark = survey->to;
 		move->offsite = marked;
-		return move->mark ? check_standbys(r, move, failure) : 0;
+		return check_standbys(r, move, failure);
 	}
 	if (marked)
 		move->mark = REWIND_OFFSITE;

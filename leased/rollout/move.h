@@ -57,7 +57,6 @@ struct move {
 	struct capture_marks *marks;
 	const char *mark;
 	bool guarded;  /* the volume has a standby */
-	bool verifies; /* both machines compare contents, unless the file system makes the copy */
 	bool has_partial; /* the target has a partial copy, whose size counts as room */
 	bool resumable, fits, offsite; /* as in struct volume_order */
 	int64_t needed_bytes;	       /* likewise */

@@ -114,7 +114,6 @@ static inline struct inventory *scene_parse(struct scene *scene, const char *tex
 		.head = { .ns = "shop", .revision = 3, .volumes = scene->records },
 		.at = { .head = &scene->head, .sequence = 30 },
 		.snapshot = { .heads = &scene->at, .n_heads = 1 },
-		.listed.marks = true,
 		.machines = { { "a", &scene->listed, NULL }, { "b", &scene->listed, NULL } },
 	};
 	assert(strv_count(items) <= SCENE_ITEMS_MAX);

@@ -92,10 +92,7 @@ static inline void loss_case_begin(struct loss_case *c, const char *machines, co
 			!manifest_volume(world->other_manifests[0], head->volumes[i].name)->backup;
 	for (size_t i = 0; i < world->n_machines; i++) {
 		listings[i] =
-			(struct volume_listed){ .verifies = true,
-						.promotes = true,
-						.marks = true,
-						.pool_bytes = -1,
+			(struct volume_listed){ .pool_bytes = -1,
 						.free_bytes = (int64_t)world->probes[i]->disk_free
 								      ?: 1024 * MIB };
 		world->views[i].copies = &listings[i];

@@ -26,11 +26,10 @@ job() {
 	"$BUILD/tool/volume-job" "$sender" "{\"kind\":\"$1\"${2:+,\"path\":\"$2\"}${3:+,$3}}"
 }
 
-# copy_pass FROM TO [RATE]: makes a final pass, and prints the answers of the sender (1) and the receiver (2). With
-# BLOCKS=false, the sender takes the receiver for an older one, and leaves the contents to rsync.
+# copy_pass FROM TO [RATE]: makes a final pass, and prints the answers of the sender (1) and the receiver (2).
 copy_pass() {
 	"$BUILD/tool/volume-job" "$sender" \
-		"{\"kind\":\"send\",\"path\":\"$1\",\"listing\":\"${1##*/}\",\"rate\":${3:-0},\"blocks\":${BLOCKS:-true},\"final\":${pass_final:-true}}" \
+		"{\"kind\":\"send\",\"path\":\"$1\",\"listing\":\"${1##*/}\",\"rate\":${3:-0},\"final\":${pass_final:-true}}" \
 		"$receiver" "{\"kind\":\"receive\",\"path\":\"$2\",\"listing\":\"${2##*/}\",\"partial\":${pass_partial:-false}}"
 }
 

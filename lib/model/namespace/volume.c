@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 
+#include "lib/base/previous-release.h"
 #include "lib/base/str.h"
 #include "lib/model/namespace/takeover.h"
 
@@ -154,13 +155,6 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD_LIST(struct volume_listed, sources, n_sources, CODEC_LIST, &volume_copy_schema),
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
-	FLAG(struct volume_listed, verifies, "the machine compares the contents of its copies"),
-	FLAG(struct volume_listed, promotes, "a snapshot there can itself become its volume"),
-	FLAG(struct volume_listed, marks,
-	     "it records ages and marks, and can read a replaced copy"),
-	FLAG(struct volume_listed, resumes, "the machine continues from partial copies"),
-	FLAG(struct volume_listed, continues,
-	     "it takes `exported`, `max_pause` and `offsite` in an order"),
 	FIELD(struct volume_listed, superseded_bytes, CODEC_INT, .flags = CODEC_OMIT,
 	      .max = INT64_MAX, .note = "the part of `free_bytes` that superseded standbys take"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
@@ -178,7 +172,17 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD(struct volume_listed, hint, CODEC_STRING, .note = "next step for the problem"),
 	FIELD_END,
 };
-const struct codec_schema volume_listed_schema = SCHEMA(volume_listed);
+
+static void add_listed_flags(const void *, json_t *json)
+{
+	static const char *const flags[] = { PREVIOUS_LISTED_FLAGS };
+
+	for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+		json_object_set_new(json, flags[i], json_true());
+}
+
+const struct codec_schema volume_listed_schema =
+	SCHEMA(volume_listed, .after_encode = add_listed_flags);
 
 static const struct codec_field volume_order_fields[] = {
 	ORDER_FIELDS(struct volume_order),
@@ -233,7 +237,6 @@ static const struct codec_field ticket_fields[] = {
 	FIELD(struct ticket, pass, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for a volume: 1 + the passes that the target has stored"),
 	FLAG(struct ticket, basis, "the target has a similar copy"),
-	FLAG(struct ticket, blocks, "the target compares the sums of blocks"),
 	FIELD(struct ticket, standby, CODEC_NAME,
 	      .note = "the target, if the copy becomes a standby"),
 	FLAG(struct ticket, keeps, "a later refresh may continue from these passes"),
@@ -241,7 +244,13 @@ static const struct codec_field ticket_fields[] = {
 	      .note = "the deploy whose standby the target has taken over unchanged"),
 	FIELD_END,
 };
-const struct codec_schema ticket_schema = SCHEMA(ticket);
+
+static void add_ticket_flag(const void *, json_t *json)
+{
+	json_object_set_new(json, PREVIOUS_TICKET_FLAG, json_true());
+}
+
+const struct codec_schema ticket_schema = SCHEMA(ticket, .after_encode = add_ticket_flag);
 
 static const struct codec_field volume_send_fields[] = {
 	ORDER_FIELDS(struct volume_send),

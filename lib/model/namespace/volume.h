@@ -122,12 +122,6 @@ struct volume_listed {
 	struct volume_copy *sources; /* of the takeover; an older agentd has none */
 	size_t n_sources;
 	bool measuring;
-	bool verifies;	/* the machine compares the contents of the copies that it sends or receives
-			 */
-	bool promotes;	/* a snapshot there can itself become its volume */
-	bool resumes;	/* the machine accepts `resumable` in an order */
-	bool marks;	/* the machine records ages and marks, and can read a replaced copy */
-	bool continues; /* it takes `exported`, `max_pause` and `offsite` in an order */
 	int64_t free_bytes;	  /* space for new volumes; -1: unknown */
 	int64_t superseded_bytes; /* the part of it that is free only once superseded standbys are
 				     deleted */
@@ -185,7 +179,6 @@ struct ticket {
 	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
 	int64_t pass;
 	bool basis;	 /* the target has a similar copy */
-	bool blocks;	 /* the target compares the sums of blocks */
 	char *standby;	 /* the target's id if the copy becomes a standby, otherwise NULL */
 	bool keeps;	 /* a later refresh may continue from the state of these passes */
 	char *continues; /* the deploy whose standby the target has taken over unchanged, or NULL */

@@ -102,8 +102,7 @@ const struct volume_copy *move_partial(const struct volume_listed *listed, const
 
 bool move_is_resumable(const struct move_survey *survey)
 {
-	return survey->target->resumes && survey->source->verifies &&
-	       !streq(survey->from, survey->to) && survey->driver != VOLUME_BTRFS &&
+	return !streq(survey->from, survey->to) && survey->driver != VOLUME_BTRFS &&
 	       move_source(survey)->bytes >= RESUMABLE_BYTES_MIN;
 }
 
@@ -124,7 +123,7 @@ bool move_may_promote(const struct move_survey *survey)
 		volume_listed_find(survey->target, survey->ns, survey->volume, survey->replaced);
 
 	if (survey->role != ROLE_RESTORE || !streq(survey->from, survey->to) ||
-	    !survey->target->promotes || !copy->capture || copy->capture->kind == CAPTURE_EXPORT ||
+	    !copy->capture || copy->capture->kind == CAPTURE_EXPORT ||
 	    (copy->driver == VOLUME_BTRFS) != (survey->driver == VOLUME_BTRFS))
 		return false;
 	return !volume_copy_is_complete(current) || (survey->fill && survey->fill->temporary);
@@ -230,22 +229,6 @@ bool move_freezes(const struct move_survey *surveys, size_t count)
 	return captures > 1 || !atomic;
 }
 
-bool move_is_verified(const struct move_survey *survey)
-{
-	return move_method(survey) != METHOD_RSYNC ||
-	       (survey->source->verifies && survey->target->verifies);
-}
-
-char *move_unverified(const struct move_survey *survey)
-{
-	if (move_is_verified(survey))
-		return NULL;
-	return xasprintf(
-		"the contents of the copy of volume %s/%s are not verified, because machine "
-		"%s has an older version; upgrade it first",
-		survey->ns, survey->volume, survey->source->verifies ? survey->to : survey->from);
-}
-
 int64_t move_room(const struct move_survey *survey)
 {
 	return survey->driver == VOLUME_BTRFS ? survey->target->pool_bytes
@@ -284,7 +267,7 @@ static const char *unusable(const struct move_survey *survey, const struct volum
 		return copy->error;
 	if (reads_old_copy(survey) &&
 	    copy->state == (move_captures(survey) ? COPY_LIVE : COPY_REPLACED))
-		return survey->source->marks ? NULL : "agentd is too old to read an old copy";
+		return NULL;
 	if (copy->state == COPY_REPLACED)
 		return "a newer copy has replaced it";
 	if (copy->state == COPY_RECEIVING)

@@ -99,10 +99,6 @@ bool move_captures(const struct move_survey *survey);
 bool move_reads_snapshot(const struct move_survey *survey);
 /* Whether the writers must be frozen for the captures. A single btrfs snapshot is atomic. */
 bool move_freezes(const struct move_survey *surveys, size_t count);
-/* Whether the copy will be proved to have the bytes of its source. */
-bool move_is_verified(const struct move_survey *survey);
-/* Returns a warning if it will not, or NULL. The caller frees it. */
-char *move_unverified(const struct move_survey *survey);
 /* Sets the round-trip times. `peers` is the answer of machine `from`, or NULL; `executor` is the
  * machine of the rollout. */
 void move_take_peers(struct move_survey *survey, const struct peer_list *peers,

@@ -9,10 +9,6 @@
 #define FILE_USEC 30U /* for three walks of the tree */
 #define READ_BYTES_PER_USEC 1000U
 #define ADOPT_READS 3U /* one for the copy, and two for the comparison */
-/* With an older machine, rsync searches the changed files, and sends them to this or another one.
- */
-#define SEARCH_BYTES_PER_USEC 400U
-#define SEARCH_REMOTE_BYTES_PER_USEC 50U
 /* The round trips of a final pass, and those of the rollout's commands during a pause.
  * tests/cluster/volumes/distance.t compares them with real pauses. */
 #define PASS_ROUND_TRIPS 12U
@@ -38,12 +34,8 @@ static uint64_t final_pass_usec(const struct move_survey *survey, bool busy)
 {
 	const struct volume_copy *copy = move_source(survey);
 	const uint64_t recent = known(copy->read_ms) * USEC_PER_MS;
-	uint64_t rate = READ_BYTES_PER_USEC;
 
-	if (!move_is_verified(survey))
-		rate = streq(survey->from, survey->to) ? SEARCH_BYTES_PER_USEC
-						       : SEARCH_REMOTE_BYTES_PER_USEC;
-	return busy ? MAX2(recent, known(copy->bytes) / rate) : recent;
+	return busy ? MAX2(recent, known(copy->bytes) / READ_BYTES_PER_USEC) : recent;
 }
 
 void move_take_peers(struct move_survey *survey, const struct peer_list *peers,

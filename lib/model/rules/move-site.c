@@ -81,7 +81,7 @@ static struct move_survey best_site(struct choice *choice, const struct move_sur
 		survey.target = site->listed;
 		survey.driver =
 			(int)move_site_driver((enum volume_driver)home->driver, site->listed);
-		if (move_check_ends(&survey, NULL) == 0 && move_is_verified(&survey) &&
+		if (move_check_ends(&survey, NULL) == 0 &&
 		    room_left(choice, &survey) > room_left(choice, &best))
 			best = survey;
 	}
@@ -110,7 +110,7 @@ static const struct move_site *standby_site(const struct choice *choice, const s
 	const struct volume_copy *live = move_source(home), *newest = NULL;
 	const struct move_site *found = NULL;
 
-	if (!home->source->continues || rewind_lacked_backup(record, live, choice->offsite))
+	if (rewind_lacked_backup(record, live, choice->offsite))
 		return NULL;
 	for (size_t i = 0; i < choice->n_machines; i++) {
 		const struct move_site *site = &choice->machines[i];
@@ -121,7 +121,7 @@ static const struct move_site *standby_site(const struct choice *choice, const s
 			if (rewind_lacks_standby(record, live, copy))
 				return NULL;
 			if (streq(copy->ns, head->ns) && ancestry_is_standby(record, copy) &&
-			    site->listed->continues && !streq(site->member->id, home->from) &&
+			    !streq(site->member->id, home->from) &&
 			    (!newest || ancestry_is_newer(copy, newest))) {
 				newest = copy;
 				found = site;

@@ -174,7 +174,7 @@ static int admission_of(const struct manifest *manifest, const struct group *gro
 }
 
 /* Returns the disk space that the group needs on the machine. A snapshot that is already there
- * needs none if the machine can promote the snapshot with the same driver. */
+ * needs none if it has the same driver. */
 static struct restore_placement_space need_on(const struct restore_placement_input *input,
 					      const struct group *group,
 					      const struct copy_holder *machine, bool with_pool)
@@ -185,14 +185,9 @@ static struct restore_placement_space need_on(const struct restore_placement_inp
 		const struct restore_data *source = &group->sources[i];
 		const struct volume_copy *copy = restore_data_snapshot(input, source, machine);
 		const bool pooled = with_pool && wants_pool(input, source->data.volume);
-		const bool promotes = machine->listed->promotes;
-		const int64_t bytes = source->data.bytes;
 
-		if (copy && promotes && (copy->driver == VOLUME_BTRFS) == pooled)
-			continue;
-		*(pooled ? &need.pool_bytes : &need.bytes) += bytes;
-		if (!copy && !promotes && (pooled || !source->data.imported))
-			need.bytes += bytes;
+		if (!copy || (copy->driver == VOLUME_BTRFS) != pooled)
+			*(pooled ? &need.pool_bytes : &need.bytes) += source->data.bytes;
 	}
 	return need;
 }
@@ -296,7 +291,7 @@ static void add_fill(const struct fitting *fitting, const struct restore_data *s
 
 	if (copy)
 		driver = copy->driver;
-	else if (chosen->keeps_driver && machine->listed->promotes &&
+	else if (chosen->keeps_driver &&
 		 wants_pool(fitting->input, source->data.volume))
 		driver = VOLUME_BTRFS;
 	*array_add(fitting->result->fills,
@@ -362,7 +357,7 @@ static void note_in_place(const struct fitting *fitting, const struct group *gro
 {
 	int64_t room = chosen->room - chosen->need.bytes;
 
-	for (size_t i = 0; chosen->machine->listed->promotes && i < group->n_sources; i++) {
+	for (size_t i = 0; i < group->n_sources; i++) {
 		const struct restore_data *source = &group->sources[i];
 		const int64_t bytes = source->data.bytes;
 

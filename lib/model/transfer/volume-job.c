@@ -50,7 +50,6 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, standby, CODEC_NAME),
 	FIELD(struct volume_job, compared, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX),
 	FIELD(struct volume_job, continues, CODEC_BOOL, .flags = CODEC_OMIT),
-	FIELD(struct volume_job, blocks, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, final, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, basis, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, local, CODEC_BOOL, .flags = CODEC_OMIT),

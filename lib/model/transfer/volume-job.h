@@ -80,7 +80,6 @@ struct volume_job {
 	int64_t compared; /* JOB_SWAP: µs since the epoch, after which no file has changed */
 	bool create;
 	bool continues; /* JOB_SEND: `listing` is of the refresh whose files the receiver has */
-	bool blocks;	/* JOB_SEND: the receiver is not older, and compares the sums of blocks */
 	bool final;	/* JOB_SEND: no pass follows */
 	bool basis;	/* JOB_SEND: the receiver has a similar directory */
 	bool local;	/* JOB_SEND: the receiver is on this machine */

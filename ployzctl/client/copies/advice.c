@@ -31,15 +31,10 @@ bool advice_has_own_writes(const struct inventory_item *item)
 	       (item->state == ITEM_REPLACED && (item->discarded || !item->ancestor));
 }
 
-bool advice_has_marks(const struct inventory *inventory, const struct inventory_item *item)
+bool advice_has_marks(const struct inventory_item *item)
 {
-	if (!item || !item->record || item->state != ITEM_LIVE ||
-	    item->record->mode == VOLUME_SHARED)
-		return false;
-	for (size_t i = 0; i < inventory->n_machines; i++)
-		if (streq(inventory->machines[i].id, item->machine))
-			return inventory->machines[i].listed->marks;
-	return false;
+	return item && item->record && item->state == ITEM_LIVE &&
+	       item->record->mode != VOLUME_SHARED;
 }
 
 struct rewind advice_rewind(const struct inventory *inventory, const struct inventory_item *record,
@@ -47,7 +42,7 @@ struct rewind advice_rewind(const struct inventory *inventory, const struct inve
 {
 	struct rewind found = { .standby = NULL };
 
-	if (!advice_has_marks(inventory, record))
+	if (!advice_has_marks(record))
 		return found;
 	found.backup = rewind_lacked_backup(record->record, record->copy, offsite);
 	for (size_t i = 0; i < inventory->n_items; i++)

@@ -103,8 +103,8 @@ json_t *inventory_json(const struct inventory_item *item);
 
 /* Whether the item is a record whose data cannot be used now. */
 bool advice_is_lost(const struct inventory_item *item);
-/* Whether the item, which may be NULL, is a live volume whose machine would report its marks. */
-bool advice_has_marks(const struct inventory *inventory, const struct inventory_item *item);
+/* Whether the item, which may be NULL, is a live volume that is not shared. */
+bool advice_has_marks(const struct inventory_item *item);
 /* Returns the copies whose writes a recorded volume lacks. `record` may be NULL or lost. */
 struct rewind advice_rewind(const struct inventory *inventory, const struct inventory_item *record,
 			    const struct offsite_state *offsite);

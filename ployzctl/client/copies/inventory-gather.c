@@ -159,7 +159,7 @@ int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
 	for (size_t i = 0; i < ret->n_items; i++)
 		if (advice_is_lost(&ret->items[i]) || advice_is_orphan(&ret->items[i]))
 			inventory_read_release(ctl, ret->items[i].head, ret);
-		else if (depth != INVENTORY_STATES && advice_has_marks(ret, &ret->items[i]))
+		else if (depth != INVENTORY_STATES && advice_has_marks(&ret->items[i]))
 			read_offsite(ctl, ret);
 	if (ctl->signalled || ctl->ended)
 		return -EINTR;

@@ -244,14 +244,11 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 
 static void print_caveats(const struct moves *moves, size_t index, FILE *to)
 {
-	_cleanup_free_ char *warning = move_unverified(&moves->surveys[index]);
 	_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[index]);
 	_cleanup_free_ char *little_room = move_room_warning(moves->surveys, moves->count, index);
 
 	for (char **note = notes; note && *note; note++)
 		terminal_line(to, "%s", *note);
-	if (warning)
-		terminal_line(to, "warning: %s", warning);
 	if (little_room)
 		terminal_line(to, "warning: %s", little_room);
 }
@@ -289,7 +286,7 @@ json_t *moves_json(const struct moves *moves)
 			"{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume", survey->volume, "from",
 			survey->from, "to", survey->to, "bytes", (json_int_t)copy->bytes, "files",
 			(json_int_t)copy->files, "free_bytes", (json_int_t)move_room(survey),
-			"verified", move_is_verified(survey));
+			"verified", true);
 
 		if (survey->in_place)
 			json_object_set_new(row, "in_place", json_true());

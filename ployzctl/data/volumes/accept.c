@@ -79,7 +79,7 @@ static int survey(struct acceptance *acceptance)
 	if (schedules_read_offsite(acceptance->ctl, &acceptance->offsite, &failure) < 0)
 		return await_report(acceptance->ctl, &failure);
 	for (size_t i = 0; i < inventory->n_items; i++)
-		if (advice_has_marks(inventory, &inventory->items[i]))
+		if (advice_has_marks(&inventory->items[i]))
 			find_newer(acceptance, &inventory->items[i]);
 	return 0;
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# test: long, 260 s; needs: old-rsync
-# Runs trees.t with rsync 3.2.7 on each side, and as the copy between a new and an older machine.
+# test: long, 130 s; needs: old-rsync
+# Runs trees.t with rsync 3.2.7 on each side.
 #
 # Each run has a tenth of TREES, and at least 3.
 . tests/lib/tap.sh
@@ -22,6 +22,4 @@ trees() { # trees NAME SETTING…
 
 trees 'rsync 3.2.7 sends' SENDER_RSYNC="$old"
 trees 'rsync 3.2.7 receives' RECEIVER_RSYNC="$old"
-trees 'rsync 3.2.7 carries the contents' SENDER_RSYNC="$old" RECEIVER_RSYNC="$old" BLOCKS=false
-trees 'the installed rsync carries the contents' BLOCKS=false
 done_testing

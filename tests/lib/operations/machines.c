@@ -184,8 +184,6 @@ struct volume_listed *machine_copies(const struct cluster *cluster,
 				.bytes = COPY_BYTES,
 			};
 	listed->free_bytes = listed->pool_bytes = FREE_BYTES;
-	listed->verifies = listed->promotes = listed->resumes = listed->marks = true;
-	listed->continues = !cluster->passes.older;
 	return listed;
 }
 

@@ -231,6 +231,7 @@ static struct volume_step *confirm(struct world *w, const struct volume_order *o
 	const bool is_complete = order->origin || (copy && copy->has_final_pass);
 
 	step->digest = xstrdup(is_complete ? "complete" : "partial");
+	step->contents = xstrdup(step->digest);
 	if (!order->origin && is_complete)
 		copy->complete_at = MIN2(copy->complete_at, w->now);
 	return step;

@@ -97,7 +97,7 @@ mount -t tmpfs -o size=2M tmpfs "$small"
 at_end "umount $small"
 cp "$from/table" "$to/"
 truncate -s 1M "$from/table"
-run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"send\",\"path\":\"$from\",\"listing\":\"shrunk\",\"blocks\":true}" \
+run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"send\",\"path\":\"$from\",\"listing\":\"shrunk\"}" \
 	"$receiver" "{\"kind\":\"receive\",\"path\":\"$small\",\"source\":\"$to\"}"
 exits 0 'a file that has shrunk needs only the room of its new size'
 ok 'its blocks come from the basis' [ "$(sent)" -lt 20000 ]

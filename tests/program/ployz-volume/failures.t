@@ -36,6 +36,24 @@ slow_pass() {
 	rm "$from/early"
 }
 
+# Like slow_pass, but the time goes to rsync, which sends the long targets of new symbolic links.
+slow_rsync() {
+	rm -rf "$from/large" "$from/links"
+	mkdir "$from/links"
+	perl -e 'symlink(join("", map { ("a" .. "z")[rand 26] } 1 .. 1000), "$ARGV[0]/$_") or die for 1 .. 2000' "$from/links"
+	echo short-lived >"$from/early"
+	copy_pass "$from" "$to" 20000 >"$work/pass" &
+	passing=$!
+	within 30 rsync_runs || bail 'rsync does not begin'
+	test -e "$to/early" || bail 'the pass has not created the file'
+	rm "$from/early"
+}
+
+# Whether both sides run rsync, and the receiver has entered its chroot.
+rsync_runs() {
+	[ "$(pgrep -cx rsync)" -ge 2 ] && [ -d "/proc/$(below "$receiver_pid" 3)/root/volume" ]
+}
+
 # recovers NAME: checks the end of the slow pass, and the pass after it.
 recovers() {
 	wait $passing
@@ -46,9 +64,9 @@ recovers() {
 	ok "$1: and loses nothing" same_trees "$from" "$to"
 }
 
-# --- the sandbox; rsync runs long enough to be examined only if it carries the contents
+# --- the sandbox
 
-BLOCKS=false slow_pass
+slow_rsync
 # confined NAME PID CAPABILITIES ACCESS
 confined() {
 	is "$(sed -n 's/^\(CapBnd\|NoNewPrivs\):\t0*//p' "/proc/$2/status" | xargs)" "$3 1" "the $1 has few capabilities"
@@ -71,14 +89,14 @@ recovers 'agentd closes both connections' ''
 
 for side in sender receiver; do
 	for depth in 1 2 3; do
-		[ "$depth" = 3 ] && blocks=false || blocks=true
-		BLOCKS=$blocks slow_pass
+		if [ "$depth" = 3 ]; then slow_rsync; else slow_pass; fi
 		[ "$side" = sender ] && helper=$sender_pid || helper=$receiver_pid
 		kill -KILL "$(below "$helper" $depth)"
 		recovers "process $depth of the $side is killed"
 	done
 done
 
+rm -r "$from/links"
 slow_pass
 kill -KILL "$receiver_pid"
 helper_start receiver
@@ -132,21 +150,26 @@ ok 'a file becomes a FIFO: and loses nothing' same_trees "$disk/fifo" "$disk/fif
 
 # --- rsync gives up because the volume changes
 
-# rsync reads the file again after it has become shorter. The pass is not the first, so it compresses the zeros that replace the rest.
+has_grown() {
+	[ "$(stat -c %s "$1")" -gt $((600 * 1024)) ]
+}
+
+# The file grows after its blocks were listed, so rsync sends its new end. It reads the file again after that has become shorter.
 mkdir "$disk/linked" "$disk/linked-copy"
-BLOCKS=false early_pass "$disk/linked" "$disk/linked-copy" >"$work/pass" || bail 'cannot copy an empty volume'
-head -c 8M /dev/urandom >"$disk/linked/file"
+head -c 600K /dev/urandom >"$disk/linked/file"
 ln "$disk/linked/file" "$disk/linked/other"
-BLOCKS=false early_pass "$disk/linked" "$disk/linked-copy" 200000 >"$work/pass" &
+early_pass "$disk/linked" "$disk/linked-copy" 300000 >"$work/pass" &
 passing=$!
-within 30 grep -Eq '^2 .*"done_bytes":[0-9]{5}' "$work/pass" || bail 'the pass does not begin'
+within 30 test -s "$disk/linked-copy/file" || bail 'the pass does not begin'
+head -c 2M /dev/urandom >>"$disk/linked/file"
+within 30 has_grown "$disk/linked-copy/file" || bail 'rsync does not send the new end'
 truncate -s 1000 "$disk/linked/file"
 wait $passing
 like "$(grep -v '"running"' "$work/pass")" '^1 .*"done".*"ended_early":true' 'a file with two names shrinks: the sender succeeds, and reports its early end'
 # A race between the two processes of the receiving rsync chooses its exit code. leased accepts both (tests/unit/leased/moves.c).
 ok 'a file with two names shrinks: the receiver succeeds, or sees only the end of the stream' \
 	grep -Eq '^2 .*("done"|code 12: rsync: connection unexpectedly closed)' "$work/pass"
-BLOCKS=false ok 'a file with two names shrinks: the next pass succeeds' copy_pass "$disk/linked" "$disk/linked-copy"
+ok 'a file with two names shrinks: the next pass succeeds' copy_pass "$disk/linked" "$disk/linked-copy"
 ok 'a file with two names shrinks: and loses nothing' same_trees "$disk/linked" "$disk/linked-copy"
 
 # A real race hits only some passes. While the volume has the file `race`, this program copies nothing and ends as rsync does then.

@@ -20,7 +20,7 @@ mkdir -p "$from/dir" "$to" "$cached" "$cached-copy"
 
 # send FROM TO SENDER-JSON [RECEIVER-JSON]: makes a pass whose listings are named after FROM.
 send() {
-	run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"send\",\"path\":\"$1\",\"listing\":\"${1##*/}\",\"blocks\":true,$3}" \
+	run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"send\",\"path\":\"$1\",\"listing\":\"${1##*/}\",$3}" \
 		"$receiver" "{\"kind\":\"receive\",\"path\":\"$2\",\"listing\":\"${1##*/}\",\"standby\":\"m2\"${4:+,$4}}"
 }
 

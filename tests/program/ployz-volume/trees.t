@@ -3,7 +3,7 @@
 # Copies random trees in several passes, with changes between and during the passes, and compares the copies.
 #
 # TREES is the number of trees, and SEED the seed of the first. Each tree is one check, whose name begins with "tree".
-# SENDER_RSYNC and RECEIVER_RSYNC name other programs; BLOCKS=false copies as to an older machine.
+# SENDER_RSYNC and RECEIVER_RSYNC name other programs.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -27,7 +27,7 @@ change() {
 
 copied() {
 	copy_pass "$disk/from$1" "$disk/to$1" && same_trees "$disk/from$1" "$disk/to$1" || return
-	[ "${BLOCKS-}" = false ] || same_contents "$disk/from$1" "$disk/to$1"
+	same_contents "$disk/from$1" "$disk/to$1"
 }
 
 copied_early() {
@@ -109,7 +109,7 @@ round=7
 each change $round 10
 each copied
 round=8
-[ "${BLOCKS-}" = false ] || { each change $round 200 && each continued; }
+each change $round 200 && each continued
 each archived
 each extracted_by_tar
 

@@ -33,7 +33,7 @@
 #define STANDBY(more) "< m1 volume.list {\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":2," \
 	"\"state\":\"kept\",\"bytes\":100000000,\"capture\":{\"kind\":\"standby\",\"name\":\"standby\"}}]," more "}\n"
 #define MEASURED(more) BEGIN("measure") "> m1 agentd.volume.list\n" STANDBY(more) "> m1 agentd.volume.list\n" STANDBY(more)
-#define FULL MEASURED("\"promotes\":true,\"free_bytes\":1")
+#define FULL MEASURED("\"free_bytes\":1")
 #define ORDER(generation) "{\"namespace\":\"shop\",\"epoch\":3,\"deploy\":\"d2\",\"generation\":1,\"opened\":5," \
 	"\"volume\":\"data\",\"volume_generation\":" #generation ",\"guarded\":true"
 
@@ -94,7 +94,7 @@ static const struct script_row rows[] = {
 	  FENCED(COPY(7)) "enter source\nfails REFUSED machine m1 has a newer copy" },
 
 	{ "with room, the standby is copied", OPTIONS,
-	  MEASURED("\"promotes\":true,\"free_bytes\":200000000") "> m1 agentd.volume.receive " ORDER(4) },
+	  MEASURED("\"free_bytes\":200000000") "> m1 agentd.volume.receive " ORDER(4) },
 	{ "without room, the commit names the standby itself", OPTIONS,
 	  FULL "notes itself becomes volume data\n> m1 agentd.volume.adopt " ORDER(2) ",\"needed_bytes\":67108864,\"claim\":\"recovery\",\"promote\":true,\"age\":{\"epoch\":1},\"record\"\n"
 	  "< m1 volume.adopt {\"state\":\"done\"}\n= manifest\n"
@@ -102,8 +102,6 @@ static const struct script_row rows[] = {
 	{ "a promotion that fails is undone", OPTIONS,
 	  FULL "> m1 agentd.volume.adopt\n< m1 volume.adopt {\"state\":\"failed\",\"reason\":\"no quotas\"}\n"
 	  "fails FAILED no quotas\n> m1 agentd.volume.abort " ORDER(2) },
-	{ "an older agentd needs the room", OPTIONS,
-	  MEASURED("\"free_bytes\":1") "fails REFUSED of disk space is free\n= close" },
 };
 /* clang-format on */
 

@@ -12,7 +12,6 @@
 struct volume_row {
 	struct words words;
 	struct plan_volume planned;
-	struct volume_listed source;
 	struct volume_move evidence;
 	struct move move;
 };
@@ -29,14 +28,12 @@ static void volume_parse(struct volume_row *row, struct head_volume *record, con
 
 	words_parse(&row->words, text);
 	row->planned = (struct plan_volume){ .name = record->name };
-	row->source = (struct volume_listed){ .continues = !word(words, "older") };
 	row->evidence = (struct volume_move){ .files = word_number(words, "files", 0),
 					      .pause_ms = word_number(words, "paused", 0) };
 	row->move = (struct move){
 		.volume = &row->planned,
 		.survey = { .role = word(words, "restore") ? ROLE_RESTORE : ROLE_SNAPSHOT,
 			    .ns = "shop",
-			    .source = &row->source,
 			    .standby = !word(words, "restore") && !word(words, "snapshot") },
 		.method = word(words, "clone") ? METHOD_REFLINK : METHOD_RSYNC,
 		.pass.work_usec = usec_of(words, "work"),
@@ -113,9 +110,8 @@ static const struct row rows[] = {
 	{ "the longest limit holds", { "limit", "key=60000", "key=5000" }, "60000" },
 	{ "in either order", { "limit", "key=5000", "key=60000" }, "60000" },
 	{ "a volume without a record has none", { "limit unrecorded", "", "key=60000" }, "60000" },
-	{ "one older agentd keeps the default", { "limit", "key=60000", "older" }, "30000" },
 	{ "a restored volume does not count",
-	  { "limit", "restore older key=90000", "key=60000" },
+	  { "limit", "restore key=90000", "key=60000" },
 	  "60000" },
 
 	{ "the slowest volume gives the estimate",

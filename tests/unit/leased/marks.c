@@ -58,8 +58,7 @@ static void take(const struct words *options, const char *const *input, struct s
 	const struct fill fill = { .epoch = word_number(options, "fill", 0),
 				   .temporary = word(options, "temporary") };
 	const struct volume_listed surveyed = { .copies = source,
-						.n_copies = 1,
-						.marks = !word(options, "older-agentd") };
+						.n_copies = 1 };
 	struct move move = {
 		.volume = &(struct plan_volume){ .name = "data" },
 		.survey = { .role = role_of(options),
@@ -114,12 +113,8 @@ static const struct row rows[] = {
 	{ "also on another machine",
 	  { "standby on=m3", MARKED(20), STANDBY("m3", 20) },
 	  OLDER("m3") },
-	{ "an older agentd keeps no marks",
-	  { "standby older-agentd on=m2", "", STANDBY("m2", 20) },
-	  "" },
 	{ "a backup leaves its mark", { "export marked=data", "" }, "mark=/offsite" },
 	{ "only on the volumes that it names", { "export marked=logs", "" }, "" },
-	{ "and not with an older agentd", { "export marked=data older-agentd", "" }, "" },
 	{ "a backup that refreshes the standby leaves both marks",
 	  { "export standby marked=data", "" },
 	  "mark=m2 offsite" },

@@ -18,7 +18,8 @@
 #define DONE "{\"state\":\"done\"}"
 #define FAILED(reason) "{\"state\":\"failed\",\"reason\":\"" reason "\"}"
 #define TICKET "{\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\",\"pass\":1}}"
-#define DIGEST(digest) "{\"state\":\"done\",\"digest\":\"" digest "\",\"files\":2,\"total_bytes\":9}"
+#define DIGEST(digest) "{\"state\":\"done\",\"digest\":\"" digest "\",\"contents\":\"x\",\"files\":2,\"total_bytes\":9}"
+#define NO_CONTENTS "{\"state\":\"done\",\"digest\":\"a\",\"files\":2,\"total_bytes\":9}"
 #define CONTENTS(contents, more) "{\"state\":\"done\",\"digest\":\"a\",\"contents\":\"" contents "\"" more \
 	",\"files\":2,\"total_bytes\":9}"
 #define LISTED(state, more) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":1," \
@@ -128,7 +129,7 @@ static const struct script_row rows[] = {
 	{ "the service starts on the confirmed copy, and the evidence precedes the commit", MIGRATION,
 	  UNTIL_SEALED GET_TICKET
 	  "> m1 agentd.volume.send " COMMAND "\"volume\":\"data\",\"volume_generation\":1,\"pass\":2,\"final\":true,"
-	  "\"ticket\":{\"address\":\"a:1\",\"token\":\"t\",\"pass\":1}}\n"
+	  "\"ticket\":{\"address\":\"a:1\",\"token\":\"t\",\"pass\":1,\"blocks\":true}}\n"
 	  "< m1 volume.send " DONE "\n"
 	  "> m1 agentd.volume.confirm\n> m2 agentd.volume.confirm\n"
 	  "< m2 volume.confirm " DIGEST("a") "\n>\n< m1 volume.confirm " DIGEST("a") "\n"
@@ -146,7 +147,10 @@ static const struct script_row rows[] = {
 	  "< m2 volume.confirm " CONTENTS("y", ",\"suspect\":\"./rows\"") "\n"
 	  "fails FAILED in the contents of ./rows\n" UNDO },
 	{ "the contents of one side alone confirm nothing", MIGRATION,
-	  UNTIL_DIGEST "< m1 volume.confirm " CONTENTS("x", "") "\n< m2 volume.confirm " DIGEST("a") "\n"
+	  UNTIL_DIGEST "< m1 volume.confirm " CONTENTS("x", "") "\n< m2 volume.confirm " NO_CONTENTS "\n"
+	  "fails FAILED in the contents of a file\n" UNDO },
+	{ "equal metadata without contents confirms nothing", MIGRATION,
+	  UNTIL_DIGEST "< m1 volume.confirm " NO_CONTENTS "\n< m2 volume.confirm " NO_CONTENTS "\n"
 	  "fails FAILED in the contents of a file\n" UNDO },
 	{ "an answer without a digest confirms nothing", MIGRATION,
 	  UNTIL_DIGEST "< m1 volume.confirm " DONE "\n< m2 volume.confirm " DONE "\n"

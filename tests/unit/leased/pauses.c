@@ -192,9 +192,6 @@ static const struct row freezes[] = {
 	{ "unless a rate has prolonged that",
 	  { "limited older ms=35200,35200,1200" },
 	  "done passes=3 limit=30 standby=1" },
-	{ "it takes no other limit",
-	  { "deploy key=1m", "snapshot older option=2m" SLOW },
-	  TOO_LONG },
 
 	{ "an unexpected lapse is only flagged",
 	  { "standby ms=100,31000" },

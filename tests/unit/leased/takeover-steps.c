@@ -21,7 +21,7 @@
 #define RECEIVE                \
 	"< m1 volume.receive " \
 	"{\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\"}}\n"
-#define DIGEST "< m1 volume.confirm {\"state\":\"done\",\"digest\":\"a\"}\n"
+#define DIGEST "< m1 volume.confirm {\"state\":\"done\",\"digest\":\"a\",\"contents\":\"x\"}\n"
 #define COPIED RECEIVE "< m1 volume.send" DONE DIGEST DIGEST
 #define STARTED "enter takeover\n< m1 takeover" DONE COPIED "= start\n"
 #define RETURNING                                                                               \

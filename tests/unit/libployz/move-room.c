@@ -22,13 +22,12 @@ static const struct restore {
 	const char *name, *expected;
 	int64_t free_mib;
 	const char *from, *to; /* of the volume; NULL: m2 and m1 */
-	bool has_data, temporary, older, promoting;
+	bool has_data, temporary, promoting;
 	enum volume_driver has, wants;
 } restores[] = {
 	{ "with room, it is copied", "rsync", .free_mib = 169 },
 	{ "without room, it becomes the volume", "in place", .free_mib = 168 },
 	{ "also on a full disk", "in place", .free_mib = 0 },
-	{ "an older agentd cannot do that", "refused", 168, .older = true },
 	{ "another machine needs its copy", "refused", 168, .to = "m2" },
 	{ "a volume that has data keeps its snapshot", "refused", 168, .from = "m1",
 	  .has_data = true },
@@ -49,7 +48,6 @@ static void try_restore(const struct restore *row)
 	struct volume_copy copies[] = { copy_of("data", 5, 100), copy_of("data", 1, 100) };
 	const struct volume_listed listed = { .copies = copies,
 					      .n_copies = row->has_data ? 2 : 1,
-					      .promotes = !row->older,
 					      .free_bytes = row->free_mib * MIB,
 					      .pool_bytes = row->free_mib * MIB };
 	struct fill fill = { .from = (char *)"m1", .generation = 5, .temporary = row->temporary };
@@ -123,8 +121,7 @@ static void try_backup(const struct backup *row)
 	}
 	for (size_t i = 0; i < MACHINES; i++) {
 		members[i] = (struct member){ .id = (char *)ids[i], .life_cycle = MACHINE_ACTIVE };
-		listed[i] = (struct volume_listed){ .verifies = true,
-						    .free_bytes =
+		listed[i] = (struct volume_listed){ .free_bytes =
 							    (row->free_mib[i] + RESERVE_MIB) * MIB,
 						    .pool_bytes = -1 };
 		machines[i] =

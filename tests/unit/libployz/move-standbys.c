@@ -37,9 +37,6 @@ static void machine_parse(struct machine *machine, char *id, const char *text)
 	machine->member = (struct member){ .id = id, .life_cycle = MACHINE_ACTIVE };
 	machine->listed = (struct volume_listed){
 		.copies = machine->copies,
-		.verifies = true,
-		.resumes = true,
-		.continues = !word(words, "older"),
 		.free_bytes = free_mib < 0 ? -1 : (free_mib + RESERVE_MIB) * MIB,
 		.pool_bytes = -1,
 		.problem = word(words, "broken"),
@@ -132,8 +129,6 @@ static const struct row backups[] = {
 	  { "", "free=274 b=5", "free=169" },
 	  "b=m2 a=m3 standbys=b" },
 	{ "a refusal chooses nothing", { "", "free=274 b=5", "free=168" }, "refused" },
-	{ "an older source makes a snapshot", { "older", ROOM "a=5 b=5", MOST }, "b=m3 a=m3" },
-	{ "so does an older standby's machine", { "", ROOM "older a=5 b=5", MOST }, "b=m3 a=m3" },
 	{ "or one whose helper fails", { "", ROOM "broken a=5 b=5", MOST }, "b=m3 a=m3" },
 	{ "which gets no snapshot either", { "", MOST "broken", ROOM }, "b=m3 a=m3" },
 	{ "a silent machine has no standby", { "", NULL, ROOM "b=5" }, "b=m3 a=m3 standbys=b" },
@@ -167,7 +162,6 @@ static void fit(const struct words *options, const char *const *input, struct st
 	add_copy(&target, "a", 3)->superseded_bytes = word_number(options, "own", 0) * MIB;
 	add_copy(&target, "b", 3)->superseded_bytes = word_number(options, "other", 0) * MIB;
 	target.listed.superseded_bytes = 300 * MIB;
-	target.listed.resumes = !word(options, "older");
 	target.listed.pool_bytes = 0;
 	surveys[0] = surveys[1] = (struct move_survey){
 		.role = ROLE_SNAPSHOT,
@@ -192,7 +186,6 @@ static const struct row fits[] = {
 	{ "it takes over the room of its own", { "free=369 own=100" }, "yes" },
 	{ "but no more", { "free=368 own=100 other=200" }, "no" },
 	{ "not that of another namespace", { "free=369 own=100 ns=blog" }, "no" },
-	{ "and only if it continues from it", { "free=369 own=100 older" }, "no" },
 	{ "two copies take over both", { "free=379 own=100 other=200 b-to=m2" }, "yes" },
 	{ "and need the room of both", { "free=378 own=100 other=200 b-to=m2" }, "no" },
 	{ "a copy to another machine takes none", { "free=368 own=100 other=200 b-to=m3" }, "no" },

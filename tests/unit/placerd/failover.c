@@ -164,8 +164,6 @@ static const struct failover_row summary_rows[] = {
 	  "complete; db 0 1; db 0 1; data standby m2; data backup m2; failover m1" },
 	{ "they share the memory", "m1 mem=8G; m2; m3 mem=1G", WEB(MEMORY("3G")), "web.0@m1=ready",
 	  "", "blog", "partial; web 0 1; web 0 0; failover m1" },
-	{ "an older agentd needs room for the copy", "m1; m2 disk=70M; m3 disk=70M", DB(""),
-	  "db.0@m1=ready", STANDBY, "older", "partial; db 0 0; data none !1" },
 	{ "a restored cluster pulls an image from its registry", "m1", DB_WEB("", ""),
 	  "db.0@m1=ready web.0@m1=ready", BACKUP, "registry",
 	  "complete; db 0 1; web 0 1; data backup" RESTORE },
@@ -315,8 +313,6 @@ static void edit_machines(struct loss_case *c, const char *key)
 			c->listings[i].problem = xstrdup("ployz-volume does not run");
 		for (size_t j = 0; streq(key, "unmeasured") && j < c->listings[i].n_copies; j++)
 			c->listings[i].copies[j].bytes = -1;
-		if (streq(key, "older"))
-			c->listings[i].promotes = false;
 		if (streq(key, "image-volume"))
 			strv_push(&probe->images->volumes, xstrdup("/cache"));
 	}

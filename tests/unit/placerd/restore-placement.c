@@ -130,11 +130,11 @@ static void check(const struct row *row)
 	};
 	_cleanup_(manifest_freep) struct manifest *manifest =
 		from_text(&manifest_schema, row->manifest);
-	_cleanup_free_ char *text = xasprintf("{'free_bytes':%lld,'promotes':true,'copies':[%s]}",
+	_cleanup_free_ char *text = xasprintf("{'free_bytes':%lld,'copies':[%s]}",
 					      3 * VOLUME_BYTES, row->copies ?: "");
 	_cleanup_(volume_listed_freep) struct volume_listed *small =
 		from_text(&volume_listed_schema, text);
-	const struct volume_listed large = { .free_bytes = 4 * VOLUME_BYTES, .promotes = true };
+	const struct volume_listed large = { .free_bytes = 4 * VOLUME_BYTES };
 	const struct volume_listed *listed[MACHINES] = { NULL, &large, small };
 	struct scene scene = { .assumed = from_text(&assumptions_schema, row->assumed ?: "{}") };
 	struct world *world = &scene.world;

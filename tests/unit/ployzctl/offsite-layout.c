@@ -88,7 +88,7 @@ static const struct row {
 	{ .name = "btrfs stays with a pool", DB("'driver':'btrfs'", ""),
 	  { ONE, TWO }, { ROOMY, ROOMY ",'pool_bytes':50000000000" }, "db {}; data m2" },
 	{ .name = "which is all the room that it needs", DB("'driver':'btrfs'", ""),
-	  { ONE, TWO }, { FREE(1) ",'pool_bytes':2000000000,'promotes':true", ROOMY }, "db {}; data m1 in the pool" },
+	  { ONE, TWO }, { FREE(1) ",'pool_bytes':2000000000", ROOMY }, "db {}; data m1 in the pool" },
 	{ .name = "but not without one", DB("'driver':'btrfs','quota':'2G'", ""),
 	  { ONE, TWO }, { ROOMY, ROOMY },
 	  "db {}; data m2; volume data becomes a plain directory without a quota: machine two has no btrfs pool" },
@@ -97,11 +97,8 @@ static const struct row {
 	  "db {'machines':['one']}; data m1; service db is placed on machine two instead of west; "
 	  "service db is placed on machine one, with its volume", .arrival = ARRIVAL_SNAPSHOT },
 
-	{ .name = "that needs room for one copy", DB("", ""), { ONE, TWO }, { FREE(2) ",'promotes':true", ROOMY },
+	{ .name = "that needs room for one copy", DB("", ""), { ONE, TWO }, { FREE(2), ROOMY },
 	  "db {}; data m1; the download itself becomes volume data: machine one has no room for another copy", .arrival = ARRIVAL_SNAPSHOT },
-	{ .name = "or for two on an older machine", DB("", ""), { ONE, TWO }, { FREE(2), ROOMY },
-	  "cannot restore volume shop/data: machine m1 needs 2.2 GiB of disk space for it, but has 1.9 GiB",
-	  .arrival = ARRIVAL_SNAPSHOT },
 	{ .name = "no machine has the room", DB("", ""), { ONE, TWO }, { FREE(1), FREE(1) },
 	  "cannot restore volume shop/data: machine m2 needs 1.1 GiB of disk space for it, but has 953 MiB" },
 	{ .name = "none can receive it", DB("", ""), { ONE, TWO }, { "'problem':'tar is missing'", NULL },
