@@ -257,7 +257,6 @@ static char **list_bypassed(void)
 		       : NULL;
 }
 
-/* An older ployzctl reads only the texts. */
 static void add_texts(struct firewall_report *report)
 {
 	for (size_t i = 0; i < report->found.n_problems; i++)

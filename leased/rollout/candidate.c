@@ -9,7 +9,6 @@
 #include "leased/rollout/restoring.h"
 #include "lib/model/rules/hostname.h"
 #include "lib/model/rules/mounts.h"
-#include "lib/model/rules/older-reasons.h"
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
@@ -180,7 +179,7 @@ static const char *hint_for(const struct rollout *r, const struct candidate *c,
 
 	if (!instance || instance->lost)
 		return NEXT_SERVICE;
-	if (instance_has_cause(instance, INSTANCE_EXITED))
+	if (streq(instance->cause, INSTANCE_EXITED))
 		return NEXT_CRASH;
 	if (answer->miss && answer->miss->expected && answers_may_be_waived(r))
 		return answer->miss->status ? NEXT_PORT_CHECK : NEXT_LISTEN;

@@ -1,7 +1,6 @@
 /* The state of one rollout, and the operations on it that all phases share. */
 #include "leased/rollout/rollout.h"
 #include "lib/model/problem/next.h"
-#include "lib/model/rules/older-reasons.h"
 #include "lib/model/rules/safeguards.h"
 
 const char *request_namespace(const struct deploy_request *request)
@@ -176,8 +175,6 @@ enum phase_result rollout_fail_reason(struct rollout *r, const char *step, const
 	va_start(args, format);
 	message = xvasprintf(format, args);
 	va_end(args);
-	if (!step)
-		step = older_reason_hint(message);
 	reason = next_strip(message, step);
 	if (strcasestr(message, strerror(ENOSPC)))
 		hint = "free up space on that machine, then " NEXT_DEPLOY;

@@ -190,7 +190,7 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 /* Like session_refuse, followed by one indented line for each of `details`, which may be NULL. */
 int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
 			   const char *format, ...) _printf_(4, 5);
-/* Calls older_text_units with the log directory of the open session. */
+/* Calls dev_hints_rewrite with the log directory of the open session. */
 char *session_next_step(const char *text);
 /* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its
  * exit code. */

@@ -7,7 +7,7 @@
 
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/key-files.h"
-#include "ployzctl/core/older.h"
+#include "ployzctl/core/dev-hints.h"
 #include "ployzctl/core/quotes.h"
 
 #define CLAUSES_FIRST 4
@@ -15,7 +15,7 @@
 
 char *session_next_step(const char *text)
 {
-	return older_text_units(next_logs(), text);
+	return dev_hints_rewrite(next_logs(), text);
 }
 
 /* On a terminal, a detail that is too wide gets a line for each clause. */

@@ -7,7 +7,6 @@
 
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/key-files.h"
-#include "ployzctl/core/older.h"
 #include "ployzctl/core/quotes.h"
 
 #define MIGRATION_USEC (60 * 1000000ull) /* for which a scheduled run waits for the store */

@@ -7,7 +7,6 @@
 #include <sys/utsname.h>
 
 #include "ployzctl/core/context.h"
-#include "ployzctl/core/older.h"
 
 #define ANSWER_USEC (45 * 1000000ull)
 #define PROMPT_USEC (180 * 1000000ull) /* at a terminal, where ssh may ask for a passphrase */
@@ -249,11 +248,6 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 				   "name a machine of the cluster, or create one with `ployzctl "
 				   "init NAME ssh://USER@HOST`",
 				   "cannot use %s: Ployz is not installed there", tunnel->host);
-	if (older_text_lacks_verb(status, errors))
-		return failure_set(
-			failure, FAILURE_UNREACHABLE, "run `ployzctl upgrade run` on that machine",
-			"cannot use %s: its version of Ployz does not serve workstations",
-			tunnel->host);
 	if (own)
 		return failure_set(failure,
 				   status == EXIT_FAILED      ? FAILURE_REFUSED
@@ -509,13 +503,13 @@ void tunnel_problems(const struct ployzctl *ctl, struct problem_list *list)
 {
 	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
 	const json_t *answer = ctl->tunnel ? ctl->tunnel->answer : NULL;
-	const json_t *texts = json_object_get(answer, "problems");
 
 	if (codec_decode(&problem_list_schema, json_object_get(answer, "found"), CODEC_LENIENT,
-			 &found, NULL) < 0)
-		for (size_t i = 0; i < json_array_size(texts); i++)
-			older_text_problem(&found, json_string_value(json_array_get(texts, i))
-							   ?: "a check has failed");
+			 &found, NULL) < 0 &&
+	    json_object_get(answer, "found"))
+		problem_add(list, PROBLEM_CHECK_FAILED, OBJECT_OF("host"),
+			    next_step_new("run `ployzctl doctor` there"),
+			    "cannot check machine %s: its answer cannot be decoded", ctl->local);
 	for (size_t i = 0; i < found.n_problems; i++)
 		problem_pass_on(list, &found.problems[i], ctl->local, NULL,
 				problem_next(&found.problems[i]), "on machine %s, %s", ctl->local,

@@ -6,7 +6,6 @@
 
 #include <systemd/sd-daemon.h>
 
-#include "ployzctl/core/older.h"
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/dev/migration.h"
 

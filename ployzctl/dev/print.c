@@ -6,7 +6,7 @@
 
 #include <systemd/sd-daemon.h>
 
-#include "ployzctl/core/older.h"
+#include "ployzctl/core/dev-hints.h"
 #include "ployzctl/dev/lab.h"
 #include "ployzctl/dev/migration.h"
 
@@ -27,7 +27,7 @@ static int name_colour(const char *name)
 void dev_print_line(const struct dev *dev, const char *name, const char *line)
 {
 	_cleanup_free_ char *logs = xasprintf("%s%s/log", dev->dir, dev->lab ? "/m?" : "");
-	_cleanup_free_ char *text = older_text_units(logs, line);
+	_cleanup_free_ char *text = dev_hints_rewrite(logs, line);
 	_cleanup_free_ char *padded = xasprintf("%-*s", NAME_WIDTH, name);
 
 	if (dev->colour)

@@ -12,7 +12,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "ployzctl/core/older.h"
 
 #define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
@@ -577,12 +576,10 @@ void supervise_problems(const struct supervise *supervise, struct problem_list *
 {
 	for (size_t i = 0; i < supervise->n_children; i++) {
 		const struct child *child = supervise->children[i];
-		const char *problems =
-			child->problems ? child->problems : older_text_status(child->status);
 
-		if (*problems)
+		if (child->problems && *child->problems)
 			problem_add(list, PROBLEM_UNKNOWN, OBJECT_OF(child->spec.name), NEXT_NONE,
-				    "%s: %s", child->spec.name, problems);
+				    "%s: %s", child->spec.name, child->problems);
 	}
 }
 

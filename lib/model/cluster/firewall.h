@@ -46,7 +46,7 @@ DEFINE_MODEL(firewall_request);
 struct firewall_report {
 	char **problems; /* `WHAT; NEXT STEP` for each kind of packet that was dropped */
 	char **silent;	 /* machines that neither accept nor refuse a connection through the mesh */
-	struct problem_list found; /* `problems` as fields; an older agentd sends none */
+	struct problem_list found; /* `problems` as fields */
 	char *untested;		   /* why nothing was tested, or NULL */
 	bool has_ports;		   /* false from an older agentd, which tests no ports */
 	char **unreached;	   /* the ports, such as `80/tcp`, that got no test packets */

@@ -115,7 +115,7 @@ struct cert_view {
 	int64_t renew_s; /* when the next attempt is due; 0: never */
 	char *machine;	 /* of the last attempt */
 	char *problem;	 /* `WHAT; NEXT STEP`, or NULL */
-	struct problem *problem_detail; /* the same as fields; an older certd sends none */
+	struct problem *problem_detail; /* the same as fields */
 };
 struct cert_list {
 	struct cert_view *certificates;

@@ -191,7 +191,7 @@ struct plan {
 	struct published_port *ports; /* see published.h; an older placerd sends none */
 	size_t n_ports;
 	char **warnings;
-	struct warning *warning_details; /* the same as fields; an older placerd sends none */
+	struct warning *warning_details; /* the same as fields */
 	size_t n_warning_details;
 	struct plan_refusal *refusals; /* any refusal prevents the execution of the plan */
 	size_t n_refusals;

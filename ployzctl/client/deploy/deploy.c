@@ -5,7 +5,6 @@
 #include "lib/model/gateway/tls.h"
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/deploy/brief.h"
-#include "ployzctl/core/older.h"
 
 static void print_warnings(const struct plan *plan)
 {
@@ -55,8 +54,7 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 	const char *first = lines ? lines[0] : "";
 	char *const *others = lines ? lines + 1 : NULL;
 
-	if (task->relocation && plan->n_refusals &&
-	    (plan->refusals[0].complete || older_text_is_complete(&plan->refusals[0])))
+	if (task->relocation && plan->n_refusals && plan->refusals[0].complete)
 		return session_refuse_details(FAILURE_REFUSED, NULL, others, "%s", first);
 	if (task->relocation && task->relocation->service)
 		return session_refuse_details(FAILURE_REFUSED, NULL, others,

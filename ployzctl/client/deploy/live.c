@@ -1,7 +1,6 @@
 /* Displays a deploy's progress as a redrawn block on a terminal, or as one line per event. */
 #include "lib/model/problem/quote.h"
 #include "ployzctl/client/deploy/brief.h"
-#include "ployzctl/core/older.h"
 
 #define USUAL_COLUMNS 80
 #define THROTTLE_MIN_USEC (5 * 1000000ull)
@@ -322,15 +321,13 @@ static void show_plan(struct live *live, const struct plan *plan)
 
 static bool is_output(const struct progress *p)
 {
-	return p->kind == PROGRESS_LINE || p->heading || older_text_is_heading(p);
+	return p->kind == PROGRESS_LINE || p->heading;
 }
 
 /* Whether the note is about an absent machine that the plan has already named. */
 static bool repeats_absence(const struct live *live, const struct progress *p)
 {
-	_cleanup_free_ char *machine = p->absent ? xstrdup(p->absent) : older_text_absent(p);
-
-	return machine && strv_contains(live->absent, machine);
+	return p->absent && strv_contains(live->absent, p->absent);
 }
 
 static void add_to_tail(struct live *live, const char *line)

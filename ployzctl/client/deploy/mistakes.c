@@ -3,7 +3,6 @@
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/deploy/deploy.h"
-#include "ployzctl/core/older.h"
 
 /* --- deploys */
 
@@ -46,7 +45,6 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 	for (size_t i = 0; i < manifest->n_services; i++)
 		if (!is_added(plan, manifest->services[i].name))
 			return;
-	older_text_warnings(plan);
 	plan_add_warning(
 		plan,
 		warning_new(

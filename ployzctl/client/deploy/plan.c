@@ -1,11 +1,9 @@
 /* Requests a plan, and adds the warnings that placerd cannot give. */
 #include "lib/model/gateway/tls.h"
 #include "ployzctl/client/deploy/deploy.h"
-#include "ployzctl/core/older.h"
 
 static void add_warning(struct plan *plan, const char *message, const char *hint)
 {
-	older_text_warnings(plan);
 	plan_add_warning(plan, warning_new(WARNING_CERTIFICATE_UNUSABLE, OBJECT_OF(plan->ns),
 					   next_of_hint(hint), "%s", message));
 }
@@ -48,7 +46,6 @@ static void warn_uncompared(struct plan *plan)
 	const char *reason = "the committed manifest cannot be read";
 	struct next_step next = NEXT_NONE;
 
-	older_text_warnings(plan);
 	if (!lacks_manifest(plan)) {
 		reason = "placerd has an older version";
 		next = next_step_new("compare with `ployzctl ns manifest %s`", plan->ns);

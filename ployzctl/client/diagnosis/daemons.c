@@ -2,7 +2,6 @@
  * (pure). */
 #include "lib/daemon/check.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/core/older.h"
 
 /* --- the store's machines */
 
@@ -46,17 +45,13 @@ struct next_step status_outage_step(const struct status *status)
 
 struct problem_list *status_reported(const struct observed *observed)
 {
-	struct problem_list *list;
 	void *decoded = NULL;
 
 	if (!json_is_array(json_object_get(observed->answer, "problems")) ||
 	    codec_decode_new(&problem_list_schema, observed->answer, CODEC_LENIENT, &decoded,
 			     NULL) < 0)
 		return NULL;
-	list = decoded;
-	for (size_t i = 0; i < list->n_problems; i++)
-		older_text_complete(&list->problems[i]);
-	return list;
+	return decoded;
 }
 
 /* Whether --machine names a machine that is not in the cluster. */

@@ -7,7 +7,6 @@
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/diagnosis/traffic.h"
-#include "ployzctl/core/older.h"
 
 /* The timeout of the requests of `doctor`, which must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
@@ -226,15 +225,12 @@ static bool has_trials(const struct status *status, const char *machine)
 static void add_trial(struct status *status, const char *machine,
 		      const struct firewall_report *report)
 {
-	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
+	for (size_t i = 0; i < report->found.n_problems; i++) {
+		const struct problem *problem = &report->found.problems[i];
 
-	problem_list_extend(&found, &report->found);
-	for (char **text = report->problems; !report->found.n_problems && text && *text; text++)
-		older_text_problem(&found, *text);
-	for (size_t i = 0; i < found.n_problems; i++)
-		problem_pass_on(&status->firewalls, &found.problems[i], machine, "agentd",
-				problem_next(&found.problems[i]), "machine %s: %s", machine,
-				found.problems[i].what);
+		problem_pass_on(&status->firewalls, problem, machine, "agentd",
+				problem_next(problem), "machine %s: %s", machine, problem->what);
+	}
 }
 
 static void take_trial(struct status *status, const struct machine_answer *answer)

@@ -1,7 +1,6 @@
 /* Finds the problems of certificates and of route options for `status` and `doctor` (pure). */
 #include "lib/model/gateway/tls.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
-#include "ployzctl/core/older.h"
 
 #define HOSTS_NAMED 3
 
@@ -82,14 +81,6 @@ static void rotation_problem(const struct keyring *keyring, struct problem_list 
 	}
 }
 
-static void add_certificate(const struct cert_view *view, struct problem_list *problems)
-{
-	if (view->problem_detail)
-		problem_list_extend(problems, &(struct problem_list){ view->problem_detail, 1 });
-	else
-		older_text_problem(problems, view->problem);
-}
-
 void status_tls_problems(const struct status *status, struct problem_list *problems)
 {
 	if (status->certificates_error)
@@ -99,8 +90,9 @@ void status_tls_problems(const struct status *status, struct problem_list *probl
 	for (size_t i = 0; status->certificates && i < status->certificates->n_certificates; i++) {
 		const struct cert_view *view = &status->certificates->certificates[i];
 
-		if (view->problem)
-			add_certificate(view, problems);
+		if (view->problem_detail)
+			problem_list_extend(problems,
+					    &(struct problem_list){ view->problem_detail, 1 });
 		else if (!view->certificate.serial)
 			problem_add(problems, PROBLEM_CERTIFICATE_MISSING, OBJECT_OF(view->host),
 				    next_step_new("run `ployzctl cert ls`"),

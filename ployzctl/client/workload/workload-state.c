@@ -2,7 +2,6 @@
 #include "ployzctl/client/workload/workload.h"
 
 #include "lib/model/rules/fallback.h"
-#include "lib/model/rules/older-reasons.h"
 
 bool workload_covers(const struct workload *workload, const char *ns)
 {
@@ -108,7 +107,7 @@ void workload_ports_json(const struct workload *workload, const char *ns, json_t
 bool workload_is_slow(const struct instance *instance)
 {
 	return instance && instance->unhealthy && instance->reason &&
-	       (instance_has_cause(instance, INSTANCE_TIMED_OUT) ||
+	       (streq(instance->cause, INSTANCE_TIMED_OUT) ||
 		strstr(instance->reason, "timed out"));
 }
 

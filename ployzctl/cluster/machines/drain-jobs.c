@@ -3,7 +3,6 @@
 #include "lib/model/manifest/privileges.h"
 #include "lib/bus/head-decode.h"
 #include "ployzctl/cluster/machines/drain.h"
-#include "ployzctl/core/older.h"
 
 /* --- the heads */
 
@@ -100,7 +99,6 @@ static void end(struct drain_job *job, const struct failure *failure)
 {
 	if (failure)
 		failure_copy(&job->failure, failure);
-	older_text_failure(&job->failure);
 	if (failure_is_set(&job->failure))
 		job->exit_code = failure_exit((enum failure_code)job->failure.code);
 	job->state = DRAIN_IDLE;
@@ -233,7 +231,6 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		end(job, NULL);
 	} else {
 		job->plan = codec_copy(&plan_schema, plan);
-		older_text_warnings(job->plan);
 		job->state = DRAIN_PLANNED;
 		check_heal(job);
 	}

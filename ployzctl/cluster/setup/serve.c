@@ -95,19 +95,11 @@ static int enrol(struct ployzctl *ctl, json_t *wanted, bool *by_key)
 	return 0;
 }
 
-/* An older ployzctl reads only the texts. */
 static void add_problems(const struct ployzctl *ctl, json_t *answer)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
-	json_t *texts = json_array();
 
 	status_check_local(ctl, &list);
-	for (size_t i = 0; i < list.n_problems; i++) {
-		_cleanup_free_ char *text = problem_text(&list.problems[i]);
-
-		json_array_append_new(texts, json_utf8(text));
-	}
-	json_object_set_new(answer, "problems", texts);
 	json_object_set_new(answer, "found", codec_encode(&problem_list_schema, &list));
 }
 

@@ -3,7 +3,6 @@
 
 #include "lib/model/cluster/store.h"
 #include "ployzctl/cluster/store/store.h"
-#include "ployzctl/core/older.h"
 
 #define COMPACT_KEEP "16"
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every
@@ -182,7 +181,6 @@ static int ask_accept(struct ployzctl *ctl, const struct store_accept_request *r
 		await_answer(ctl, SUBJECT_STORE_ACCEPT, request, STORE_CHANGE_USEC, ret, failure);
 	_cleanup_free_ char *name = NULL;
 
-	older_text_failure(failure);
 	if (r >= 0 || ctl->options.machine || !failure->machine)
 		return r;
 	name = steal(failure->machine);

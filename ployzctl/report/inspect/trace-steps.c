@@ -1,7 +1,6 @@
 /* Judges each step of a request, from its route to the probes of its instances (pure). */
 #include "lib/model/gateway/pause.h"
 #include "lib/model/gateway/tls.h"
-#include "lib/model/rules/older-reasons.h"
 #include "ployzctl/report/inspect/inspect.h"
 #include "ployzctl/report/inspect/trace.h"
 
@@ -423,7 +422,7 @@ static bool awaits_probe(const struct slot_state *state)
 
 	return last && !state->unknown &&
 	       (last->state == INSTANCE_STARTING || last->state == INSTANCE_UNREADY) &&
-	       !instance_has_cause(last, INSTANCE_EXITED);
+	       !streq(last->cause, INSTANCE_EXITED);
 }
 
 static const struct problem *problem_of(const struct problem_list *problems, const char *instance)

@@ -1,5 +1,5 @@
 /* Adds to an overview what runs, has failed, is scheduled and has changed (pure). */
-#include "ployzctl/core/older.h"
+#include "ployzctl/core/dev-hints.h"
 #include "ployzctl/core/quotes.h"
 #include "ployzctl/report/overview/overview.h"
 
@@ -128,7 +128,7 @@ static void add_failure(struct overview *overview, const struct deploy *record, 
 		.why = xstrdup(record->why),
 		.at = xstrdup(record->at),
 		.reason = error ? quotes_insert(error->message) : NULL,
-		.next = error && !superseded ? older_text_units(next_logs(), error->hint) : NULL,
+		.next = error && !superseded ? dev_hints_rewrite(next_logs(), error->hint) : NULL,
 		.has_effects = deploy_has_effects(record),
 		.has_output = record->aborted != NULL,
 		.superseded = superseded,

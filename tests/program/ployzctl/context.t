@@ -97,7 +97,7 @@ serve_installed() { # serve_installed [WRAPPER…]
 }
 like "$(serve_installed)" '"problems":.*wireguard.key' 'a machine reports its own problems, and ignores `context use`'
 like "$(serve_installed setpriv --reuid 4242 --regid 4242 --clear-groups)" \
-	"\"machine\":\"$machine\",\"problems\"" 'an unprivileged account finds its bus, but no password'
+	"\"machine\":\"$machine\",\"found\"" 'an unprivileged account finds its bus, but no password'
 
 # --- kept connections
 

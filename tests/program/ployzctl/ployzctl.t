@@ -434,7 +434,7 @@ status_record shop ds2 done
 facts_of unready
 problem 'an instance that is not ready' 'instance shop.web.0.d2 of shop/web on machine box unready'
 facts_of ready
-reported='"since":"2026-01-01T00:00:00.000Z","what":"the store has lost entries","next":"accept it"'
+reported='"since":"2026-01-01T00:00:00.000Z","what":"the store has lost entries","next":"accept it","kind":"store-damaged"'
 answer meshd.status "{\"ok\":{\"problems\":[{$reported}]}}"
 problem 'a problem of a daemon' 'meshd of machine box: the store has lost entries; accept it$'
 note='
@@ -446,7 +446,7 @@ is "$(printf '%s\n' "$out" | sed 's/ (.*)$//')" 'meshd of machine box: the store
   since  2026-01-01T00:00:00.000Z
   next   accept it'"$note" 'and prints what, since when, and the next step'
 run ctl --json doctor
-like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it","kind":"unknown","object":"m1/meshd/[^"]*","machine":"m1","daemon":"meshd"\}$' 'in JSON too'
+like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it","kind":"store-damaged","object":"m1/meshd","machine":"m1","daemon":"meshd"\}$' 'in JSON too'
 answer meshd.status '{"ok":{"problems":[]}}'
 run ctl doctor
 exits 0 'doctor, when nothing is wrong'

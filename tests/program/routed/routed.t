@@ -166,7 +166,7 @@ facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3)"
 applied >"$work/out"
 is "$(get_status shop.example /)" 503 'no ready instance is 503'
 like "$(get shop.example /)" '^this site has no ready instance$' 'and says so, without internal names'
-facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3 | sed 's/^{/{"reason":"its process was restarted",/')"
+facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3 | sed 's/^{/{"reason":"its process was restarted","cause":"restart",/')"
 applied >"$work/out"
 like "$(routes)" '"state": *"held"' 'after a reboot, requests wait for the instance'
 two="$(slot_json 0 shop.web.0.b 127.0.0.3),$(slot_json 1 shop.web.1.b 127.0.0.4)"

@@ -470,13 +470,6 @@ static const struct script_row rows[] = {
 	  "tick 1\n"
 	  "< m1 start " STATE("shop.web.0.d2", "unready") "\n"
 	  "fails FAILED it is still unready after" },
-	{ "the next step in agentd's reason replaces the general one",
-	  { .manifest = WEB, .plan = TWO_ON_M1 },
-	  "enter start\n"
-	  "< m1 start {\"instance\":{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\","
-	  "\"service\":\"web\",\"deploy\":\"d2\",\"state\":\"failed\","
-	  "\"reason\":\"a; b is full; free it, then deploy again\"}}\n"
-	  "state hint free it, then deploy again" },
 	{ "agentd's hint is the next step, whatever its words are",
 { .manifest = WEB, .plan = TWO_ON_M1 },
 "enter start\n"

@@ -186,6 +186,7 @@ static void test_row(const struct site *row)
 		  .state = row->web_down ? INSTANCE_UNREADY : INSTANCE_READY,
 		  .unhealthy = row->overloaded,
 		  .reason = row->overloaded ? (char *)"no answer within 3 s" : NULL,
+		  .cause = row->overloaded ? (char *)INSTANCE_TIMED_OUT : NULL,
 		  .since = (char *)row->since ?: long_ago,
 		  .recent_exits = row->loops ? INSTANCE_LOOP_EXITS : 0 },
 		{ .id = (char *)"d",

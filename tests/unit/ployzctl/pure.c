@@ -4,7 +4,7 @@
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/cluster/store/store.h"
-#include "ployzctl/core/older.h"
+#include "ployzctl/core/dev-hints.h"
 #include "ployzctl/meta/schema/schema.h"
 #include "ployzctl/report/inspect/inspect.h"
 #include "tests/lib/printed.h"
@@ -709,8 +709,8 @@ static void test_next_steps(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
-		_cleanup_free_ char *file = older_text_units("/x/log", steps[i].text);
-		_cleanup_free_ char *journal = older_text_units(NULL, steps[i].text);
+		_cleanup_free_ char *file = dev_hints_rewrite("/x/log", steps[i].text);
+		_cleanup_free_ char *journal = dev_hints_rewrite(NULL, steps[i].text);
 
 		is(file, steps[i].expected, "the log of a program of ployzctl dev");
 		is(journal, steps[i].text, "and of an installed one");

@@ -417,8 +417,6 @@ int main(void)
 	test_problems("X_PLOYZ_PROBLEMS=no port\\nSTATUS=any words", "first: no port",
 		      "the problems are those of the variable");
 	test_problems("X_PLOYZ_PROBLEMS=\\nSTATUS=problem: no port", NULL, "also if it is empty");
-	test_problems("STATUS=problem: no port", "first: no port",
-		      "a released daemon has them in its status");
 	test_failed();
 	test_again();
 	test_off();
