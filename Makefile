@@ -106,10 +106,10 @@ TESTS := $(patsubst %.c,$(BUILD)/%,$(TEST_SOURCES))
 # tests/tool/NAME.c is a program that tests use.
 TOOLS := $(patsubst tests/tool/%.c,$(BUILD)/tool/%,$(wildcard tests/tool/*.c))
 TOOL_SCRIPTS := $(BUILD)/tool/engine-fake $(BUILD)/tool/engine-link
-# The programs of an imagined later version, which has one more feature and a manifest key that needs it (tests/lib/next).
+# The programs of an imagined later version, which has a new manifest key and a new option (tests/lib/next).
 NEXT := $(BUILD)/next
 NEXT_BINARIES := $(addprefix $(NEXT)/bin/,$(PROGRAMS))
-NEXT_OBJECTS := $(NEXT)/feature.o $(NEXT)/manifest.o
+NEXT_OBJECTS := $(NEXT)/version.o $(NEXT)/manifest.o
 
 UNITS := $(wildcard $(foreach kind,service socket path target slice,*/ployz*.$(kind) */units/ployz*.$(kind)))
 MANUALS := $(wildcard man/*.[1-9])
@@ -168,19 +168,18 @@ $(BUILD)/placerd/planner.guest.o: $(call objects,placerd/planner)
 $(TESTS): $(BUILD)/tests/unit/%: $(BUILD)/tests/unit/%.o $$(call program_objects,$$(call program_of,$$*)) $(BUILD)/libployz.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
 
-$(NEXT)/lib/base/features.def: lib/base/features.def tests/lib/next/features.def
-	@mkdir -p $(@D) && cat $^ >$@
-$(NEXT)/feature.c: lib/base/feature.c
-	@install -D -m 644 $< $@
+$(NEXT)/version.c: tests/lib/next/version.sed lib/base/version.c
 $(NEXT)/manifest.c: tests/lib/next/manifest.sed lib/model/manifest/manifest.c
+$(NEXT)/new-commands.c: tests/lib/next/new-commands.sed ployzctl/core/new-commands.c
+$(NEXT_OBJECTS:.o=.c) $(NEXT)/new-commands.c:
 	@mkdir -p $(@D) && sed -f $^ >$@
-$(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
-	$(call say,CC,$<)$(cache) $(GCC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
-$(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/libployz.a
+$(NEXT_OBJECTS) $(NEXT)/new-commands.o: %.o: %.c
+	$(call say,CC,$<)$(cache) $(GCC) $(RELATIVE) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+$(NEXT)/bin/ployzctl: $(NEXT)/new-commands.o
+next_objects = $(filter-out %/new-commands.o,$(call objects,$(1)))
+$(NEXT_BINARIES): $(NEXT)/bin/%: $$(call next_objects,$$*) $(NEXT_OBJECTS) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
-	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
-# A test named next.c is linked with the tables of that version.
-$(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS)
 
 # These headers define fakes that replace functions of the library.
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|unit/fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition

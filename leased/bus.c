@@ -9,6 +9,7 @@
 #include "leased/sharing.h"
 
 #include "lib/daemon/health.h"
+#include "lib/base/previous-release.h"
 
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
  * namespace. */
@@ -279,8 +280,8 @@ static json_t *status(void *userdata)
 			 leased->incarnation, "leases_watched", lease_watch_is_live(leased->watch),
 			 "leases", (json_int_t)lease_watch_all(leased->watch)->count, "executed",
 			 (json_int_t)leased->executed, "rollouts", rollouts, "log",
-			 projection_status(leased->projection), "indexes_records", true, "present",
-			 present_status(leased->present));
+			 projection_status(leased->projection), PREVIOUS_LEASED_FLAG, true,
+			 "present", present_status(leased->present));
 }
 
 static void check(struct problem_list *list, void *userdata)

@@ -46,11 +46,6 @@ static void fail(struct assessment *a, const struct failure *failure)
 static void answer(struct assessment *a)
 {
 	protection_check_room(&a->input, &a->risk.found);
-	if (a->input.request->machines && !a->input.request->failover && a->risk.losses->commands)
-		problem_add(
-			&a->risk.found, PROBLEM_CHECK_FAILED, OBJECT_OF("ployzctl"),
-			next_step_new("upgrade it, or run that command on a machine"),
-			"this ployzctl is older than the cluster, and lacks the verb `failover`");
 	bus_call_ok(a->call, &a->risk);
 	snapshot_retire(a->inquiry.placerd, steal(a->inquiry.snapshot));
 	assessment_drop(a);

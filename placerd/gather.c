@@ -67,6 +67,7 @@ static void answer(struct gathering *g)
 				    ? head_committed(own->head, own->stamp->sequence)
 				    : 0,
 		.before = own ? own->stamp->manifest : NULL,
+		.has_split_hash = own && own->stamp->manifest && own->stamp->has_split_hash,
 		.policy = !policy && assumed ? assumed->policy : policy,
 		.assumed = assumed,
 		.others = views.others,
@@ -83,9 +84,7 @@ static void answer(struct gathering *g)
 		.n_fills = g->request->n_fills,
 		.offsite = backups ? backups->offsite : NULL,
 	};
-	/* timerd keeps the backups in the log only once every member has the feature. */
-	input.offsite_unknown =
-		!features_none_lacks(&input, FEATURE_RECOVERY) || (backups && !backups->offsite);
+	input.offsite_unknown = backups && !backups->offsite;
 	plan = plan_make(&input);
 	for (size_t i = 0; i < s->n_warnings; i++)
 		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));

@@ -47,6 +47,8 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 			(unsigned long long)entry->sequence, failure.path ? failure.path : "",
 			failure.path ? ": " : "", failure.message);
 	release = object;
+	of->stamp->has_split_hash =
+		release && release->split_hash && streq(release->split_hash, of->head->hash);
 	return release_is_of(release, of->head->ns, of->head->revision) ? steal(release->manifest)
 									: NULL;
 }

@@ -176,7 +176,6 @@ struct probing *probe_make(struct placerd *placerd, const struct probe_request *
 	probing->userdata = userdata;
 	probing->probe = codec_new(&probe_schema);
 	probing->probe->machine = xstrdup(placerd->config->daemon.machine);
-	probing->probe->features = strv_copy(features_supported);
 	LIST_INSERT_HEAD(&placerd->probings, probing, entry);
 	bus_ask_until(placerd->daemon->bus, SUBJECT_AGENT_LIST, placerd->config->daemon.machine,
 		      &list, AGENT_USEC, deadline, on_listed, probing, &probing->request);

@@ -69,13 +69,6 @@ static void ask_next(struct silence *silence)
 		timer_arm(silence->repeat, WITNESS_REPEAT_USEC);
 }
 
-/* An older meshd takes no request from placerd. */
-static bool is_outdated(const struct member_entry *entry)
-{
-	return entry->probe &&
-	       !strv_contains(entry->probe->features, feature_name(FEATURE_WITNESSES));
-}
-
 static void begin(void *userdata)
 {
 	struct silence *silence = userdata;
@@ -83,13 +76,8 @@ static void begin(void *userdata)
 
 	witnesses_clear(&silence->witnesses);
 	silence->witnesses.self = silence->placerd->config->daemon.machine;
-	for (size_t i = 0; i < snapshot->n_members; i++) {
-		const struct member_entry *entry = &snapshot->members[i];
-
-		strv_push(&silence->witnesses.members, xstrdup(entry->member->id));
-		if (is_outdated(entry))
-			strv_push(&silence->witnesses.outdated, xstrdup(entry->member->id));
-	}
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		strv_push(&silence->witnesses.members, xstrdup(snapshot->members[i].member->id));
 	ask_next(silence);
 }
 

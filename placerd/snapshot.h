@@ -14,8 +14,9 @@ struct placerd;
 /* Identifies the entry that the view has for a subject. */
 struct stamp {
 	uint64_t sequence, time_usec;
-	bool delivered;		       /* the current reading has confirmed the entry */
-	struct manifest *manifest;     /* for a head: the committed manifest, if it has been read */
+	bool delivered;		   /* the current reading has confirmed the entry */
+	struct manifest *manifest; /* for a head: the committed manifest, if it has been read */
+	bool has_split_hash; /* the head's hash is the `split_hash` of that manifest's release */
 	struct offsite_state *offsite; /* for the entry of the backups, if it can be decoded */
 };
 struct namespace_entry {

@@ -139,17 +139,10 @@ static void note(struct backups *backups, const struct offsite_state *state)
 	want(backups, &next);
 }
 
-/* The server of an older store does not permit the subject. */
-static bool may_write(const struct timerd *timerd)
-{
-	return keyring_support(&timerd->keyring, FEATURE_RECOVERY) == SUPPORT_ALL &&
-	       projection_is_live(timerd->projection);
-}
-
 bool backups_record(struct backups *backups, const struct offsite_state *state,
 		    uint64_t stored_usec)
 {
-	if (!may_write(backups->timerd)) {
+	if (!projection_is_live(backups->timerd->projection)) {
 		backups->read_usec = 0;
 		return true;
 	}
@@ -217,7 +210,7 @@ void backups_advance(struct backups *backups)
 {
 	const bool reads = backups->read_usec != UINT64_MAX && !backups->request;
 
-	if ((!backups->wanted && !reads) || !may_write(backups->timerd))
+	if ((!backups->wanted && !reads) || !projection_is_live(backups->timerd->projection))
 		return;
 	if (backups->wanted)
 		write_wanted(backups);

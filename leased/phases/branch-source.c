@@ -48,7 +48,7 @@ static int apply_safeguards(struct rollout *r, struct failure *failure)
 {
 	const struct lineage *lineage = rollout_lineage(r);
 
-	if (!lineage || !r->manifest || !lineage_needs_previews(lineage))
+	if (!lineage || !r->manifest || !(lineage->internal || lineage->auth || lineage->tls))
 		return 0;
 	safeguards_apply(lineage, r->base, r->manifest);
 	return safeguards_check(lineage, r->manifest, failure)

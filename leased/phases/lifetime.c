@@ -90,6 +90,7 @@ void rollout_free(struct rollout *r)
 	pairs_free(&r->pinned);
 	pairs_free(&r->swept);
 	free(r->release_hash);
+	free(r->split_hash);
 	free(r->release_branch);
 	strv_free(r->unserved);
 	strv_free(r->uncommitted);

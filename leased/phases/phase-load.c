@@ -204,7 +204,7 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 			r->ns, (long long)to, r->self, why.path);
 	/* A store that has lost manifests reuses their sequence numbers, so the hash must be
 	 * verified. */
-	hash = manifest_hash(release->manifest);
+	hash = release_manifest_hash(release);
 	if (!streq(release->ns, r->ns) || (r->release_hash && !streq(hash, r->release_hash)))
 		return not_found(r, to);
 	manifest_free(r->manifest);

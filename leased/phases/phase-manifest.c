@@ -2,8 +2,6 @@
  * resolved digests), unless the namespace's last release has the same hash. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/manifest/derived.h"
-
 static void digests_of(const struct rollout *r, struct pairs *ret)
 {
 	for (size_t i = 0; i < r->manifest->n_services; i++) {
@@ -120,7 +118,7 @@ static bool is_same(const struct rollout *r, const struct release *last)
 
 	digests_of(r, &digests);
 	hash = release_hash(r->manifest, &digests);
-	return streq(hash, last->hash) && derived_equal(r->manifest, last->manifest);
+	return streq(hash, last->hash);
 }
 
 /* Failed deploys also append releases, so the stream may be about to drop the committed release. In
@@ -142,9 +140,11 @@ static enum phase_result take_last(struct rollout *r)
 				 NULL) == 0)
 		last = decoded;
 	read_clear(&r->read);
+	free(steal(r->split_hash));
 	if (last && is_same(r, last)) {
 		r->release = (int64_t)sequence;
 		r->release_number = last->number;
+		r->split_hash = steal(last->split_hash);
 		return PHASE_DONE;
 	}
 	if (last && copy_is_needed(r, last)) {

@@ -64,7 +64,7 @@ static enum phase_result complete(struct rollout *r, const struct candidate *c)
 	const struct head *head = r->origin ?: r->base;
 	const struct head_service *service = head_service(head, c->slot->service);
 
-	if (!r->plan->continuity || !hostname_is_needed(c->service) ||
+	if (!hostname_is_needed(c->service) ||
 	    hostnames_get(&r->hostnames, c->slot->service, c->slot->slot))
 		return PHASE_DONE;
 	for (size_t i = 0; service && i < service->n_slots; i++)

@@ -242,7 +242,7 @@ static void drop_if_unchanged(struct rollout *r)
 	size_t committed = 0;
 
 	if (!r->base || !r->plan->compared || r->plan->differences.count ||
-	    !streq(hash, r->base->hash))
+	    !(streq(hash, r->base->hash) || r->plan->is_committed))
 		return;
 	for (size_t i = 0; i < r->n_candidates; i++)
 		if (r->candidates[i]->action != SLOT_KEEP)

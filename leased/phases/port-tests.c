@@ -121,8 +121,8 @@ enum phase_result phase_baseline_start(struct rollout *r)
 {
 	_cleanup_(map_clear_borrowed) struct map chosen = MAP_INIT;
 
-	if (r->nothing || !r->manifest || !r->base || !r->plan->continuity ||
-	    r->request->no_port_check || r->request->n_fills || r->request->failover)
+	if (r->nothing || !r->manifest || !r->base || r->request->no_port_check ||
+	    r->request->n_fills || r->request->failover)
 		return PHASE_DONE;
 	choose_instances(r, SLOT_REPLACE, INSTANCE_READY, &chosen);
 	choose_instances(r, SLOT_REPLACE, INSTANCE_UNREADY, &chosen);

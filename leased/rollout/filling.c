@@ -25,7 +25,7 @@ char **filling_volumes(const struct rollout *r, const struct candidate *c)
 {
 	char **names = NULL;
 
-	for (size_t i = 0; r->plan->alike && candidate_is_new(c) && i < r->plan->n_volumes; i++) {
+	for (size_t i = 0; candidate_is_new(c) && i < r->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &r->plan->volumes[i];
 
 		if (is_new(volume) && streq(volume->machine, c->slot->machine) &&

@@ -408,15 +408,6 @@ static void add_restoration(const struct rollout *rollout, struct head *head)
 			pairs_add(&head->held_since, *job, pairs_get(&base->held_since, *job));
 }
 
-/* An older leased would drop the lineage, and an older agentd would not find the subvolume. */
-static bool needs_branches(const struct head *head)
-{
-	for (size_t i = 0; i < head->n_volumes; i++)
-		if (head->volumes[i].driver == VOLUME_BTRFS)
-			return true;
-	return head->lineage;
-}
-
 static void add_hostnames(const struct rollout *rollout, struct head *head)
 {
 	for (size_t i = 0; i < rollout->hostnames.count; i++) {
@@ -437,7 +428,6 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 {
 	const struct deploy_request *request = rollout->request;
 	struct head *head = codec_new(&head_schema);
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 
 	head->ns = xstrdup(rollout->ns);
 	head->revision = (rollout->base ? rollout->base->revision : 0) + 1;
@@ -450,10 +440,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	if (!head->note_hashes && rollout->base && rollout->manifest->n_services &&
 	    !operation_has(request->verb, TRAIT_GOES_BACK))
 		head->note_hashes = xstrdup(rollout->base->note_hashes);
-	head->hash = manifest_hash(rollout->manifest);
-	manifest_features(rollout->manifest, &needs);
-	for (size_t i = 0; i < needs.count; i++)
-		strv_push(&head->features, xstrdup(needs.items[i].key));
+	head->hash = xstrdup(rollout->split_hash) ?: manifest_hash(rollout->manifest);
 	head->release = rollout->release;
 	head->release_number = rollout->release_number;
 	head->facts = MAX2(rollout_watermark(rollout).facts, facts_before(rollout, rollout->base));
@@ -469,12 +456,6 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head->lineage = lineage_next(rollout, now);
 	add_origin(rollout, head);
 	add_restoration(rollout, head);
-	if (head->held_jobs)
-		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_OFFSITE)));
-	if (needs_branches(head))
-		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_BRANCHES)));
-	if (head->lineage && lineage_needs_previews(head->lineage))
-		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_PREVIEWS)));
 	stamp(head, rollout, now, nonce);
 	return head;
 }

@@ -3,7 +3,6 @@
 #include "leased/rollout/rollout.h"
 
 #include "lib/bus/scope-images.h"
-#include "lib/model/manifest/derived.h"
 #include "lib/model/namespace/approval.h"
 #include "lib/model/namespace/takeover.h"
 #include "lib/model/rules/restore-placement.h"
@@ -202,8 +201,6 @@ static void take_sources(struct rollout *r)
 void planning_take(struct rollout *r)
 {
 	planning_clear(r);
-	if (r->manifest)
-		derived_apply(r->manifest, r->plan->derived);
 	for (size_t i = 0; i < r->n_participants; i++)
 		r->participants[i]->needed = false;
 	for (size_t i = 0; i < r->plan->n_slots; i++) {

@@ -327,6 +327,7 @@ struct rollout {
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
+	char *split_hash;	   /* of the stored release that it reuses, or NULL */
 	char *release_branch;	   /* of the revision to roll back to, as from head_branch() */
 	int64_t oldest_known;	 /* rollback: a revision whose release is read for earlier ones; 0:
 				    none */

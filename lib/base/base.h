@@ -6,7 +6,7 @@
  *   clock       CLOCK_REALTIME and CLOCK_BOOTTIME
  *   str         names, durations, sizes, lists, buffers
  *   map         strings to pointers
- *   feature     the features that this version supports
+ *   version     this program's version, and its comparison with another
  *   file        small files read and written whole
  *   owners      the owners of files, for a privileged program to apply
  *   program     the start of another program, and its output
@@ -25,7 +25,6 @@
 
 #include "lib/base/config.h"
 #include "lib/base/failure.h"
-#include "lib/base/feature.h"
 #include "lib/base/file.h"
 #include "lib/base/http.h"
 #include "lib/base/log.h"
@@ -35,5 +34,6 @@
 #include "lib/base/netlink.h"
 #include "lib/base/str.h"
 #include "lib/base/terminal.h"
+#include "lib/base/version.h"
 
 #endif

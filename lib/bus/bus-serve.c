@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
 #include "lib/model/cluster/operator.h"
+#include "lib/base/previous-release.h"
 
 #define SERVICES_ALL "$SRV.>"
 /* Size limit for requests that operators may send. The largest valid request contains a 256 KiB
@@ -355,11 +356,8 @@ static json_t *status_of(const struct bus_service *service)
 {
 	const struct bus *bus = service->bus;
 	json_t *status = service->status ? service->status(service->userdata) : json_object();
-	json_t *features = json_array();
 
-	for (char *const *name = features_supported; *name; name++)
-		json_array_append_new(features, json_string(*name));
-	json_object_set_new(status, "features", features);
+	previous_add_features(nullptr, status);
 	if (bus->extension)
 		json_object_update_new(status, bus->extension(bus->extension_userdata));
 	return status;

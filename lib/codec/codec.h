@@ -13,7 +13,6 @@
 #include <jansson.h>
 
 #include "lib/base/failure.h"
-#include "lib/base/feature.h"
 
 /* The type of a field, with the C type of its member. */
 enum codec_type {
@@ -47,6 +46,8 @@ enum codec_flag {
 	/* CODEC_LENIENT keeps the unknown keys of the `closed` objects in this field, instead of
 	   refusing them. They are copied and encoded with their object. */
 	CODEC_KEEP_UNKNOWN = 1 << 4,
+	/* The last release lacks this key of a manifest. Each release removes these marks. */
+	CODEC_NEW = 1 << 5,
 };
 
 struct pair {
@@ -92,7 +93,6 @@ struct codec_field {
 	const char *alias; /* another spelling of `key`, which is decoded but never encoded */
 	enum codec_type type : 8;
 	unsigned flags : 8;
-	enum feature feature : 16; /* what every machine must support if the field is encoded */
 	uint16_t offset;
 	uint16_t count_offset; /* CODEC_LIST, CODEC_MAP */
 	const struct codec_schema *schema;
@@ -250,11 +250,10 @@ json_t *json_utf8(const char *s);
 /* Returns a new array of such strings. `v` may be NULL. */
 json_t *json_strv(char *const *v);
 
-/* --- codec-features.c */
+/* --- codec-novelty.c */
 
-/* Adds each feature that the object needs to `needs`, with the path of the first field that needs
- * it. */
-void codec_features(const struct codec_schema *schema, const void *object, struct pairs *needs);
+/* Returns the path of the first encoded field with CODEC_NEW, or NULL. The caller frees it. */
+char *codec_new_key(const struct codec_schema *schema, const void *object);
 
 #define _cleanup_json_ _cleanup_(json_decrefp)
 

@@ -4,6 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/bus/scope.h"
 #include "lib/bus/subjects.h"
+#include "lib/base/version.h"
 
 /* --- the log */
 
@@ -76,21 +77,17 @@ void keyring_clear(struct keyring *keyring)
 	clear(&keyring->secrets, &secret_schema);
 }
 
-char *const *keyring_features(const struct keyring *keyring, const char *machine)
+char **keyring_older_members(const struct keyring *keyring)
 {
-	const struct machine_facts *facts = map_get(&keyring->facts, machine);
+	char **older = nullptr;
 
-	return facts ? facts->features : NULL;
-}
+	for (struct map_item *i = nullptr; (i = map_next(&keyring->members, i));) {
+		const struct machine_facts *facts = map_get(&keyring->facts, i->key);
 
-enum support_verdict keyring_support(const struct keyring *keyring, enum feature feature)
-{
-	struct support_tally tally = { .feature = feature };
-
-	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
-		support_count(&tally, map_get(&keyring->facts, i->key),
-			      keyring_features(keyring, i->key));
-	return support_judge(&tally);
+		if (facts && version_is_older(facts->version))
+			strv_push(&older, xstrdup(i->key));
+	}
+	return older;
 }
 
 /* --- operators */

@@ -7,7 +7,6 @@
 #include "lib/model/cluster/machine.h"
 #include "lib/model/cluster/operator.h"
 #include "lib/model/cluster/secret.h"
-#include "lib/model/rules/support.h"
 #include "lib/store/reading.h"
 
 struct keyring {
@@ -21,9 +20,9 @@ struct keyring {
  * be decoded counts as absent, and entries on other subjects are ignored. */
 void keyring_take(struct keyring *keyring, const struct stream_entry *entry);
 void keyring_clear(struct keyring *keyring);
-/* Returns the features in the machine's facts (borrowed), or NULL. */
-char *const *keyring_features(const struct keyring *keyring, const char *machine);
-enum support_verdict keyring_support(const struct keyring *keyring, enum feature feature);
+/* Returns the members whose facts have an older version than this program, or NULL. A machine that
+ * is down counts with the version that it last ran. The caller owns the list. */
+char **keyring_older_members(const struct keyring *keyring);
 
 /* --- operators; the records are borrowed */
 

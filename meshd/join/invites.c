@@ -31,8 +31,6 @@ struct invite_call {
 	struct invited *invited; /* the reply to meshd.invite */
 	struct bus_request *reading;
 	struct cas *cas;
-	uint64_t sequence; /* of the issued invite, while `eligibility` is checked */
-	struct eligibility *eligibility;
 	struct admission *admission;
 };
 struct inviting {
@@ -176,7 +174,6 @@ static void call_free(struct invite_call *call)
 	LIST_REMOVE(call, entry);
 	bus_request_cancelp(&call->reading);
 	cas_free(call->cas);
-	eligibility_free(call->eligibility);
 	admission_free(call->admission);
 	invite_free(call->record);
 	invited_free(call->invited);
@@ -464,18 +461,6 @@ static void use(struct invite_call *call, uint64_t sequence)
 	call->cas = write_invite(call->inviting, record, sequence, on_used, call);
 }
 
-/* A refusal leaves the invite unused, so the token still works after an upgrade. */
-static void on_eligibility(const struct failure *failure, void *userdata)
-{
-	struct invite_call *call = userdata;
-
-	eligibility_free(steal(call->eligibility));
-	if (failure)
-		call_fail(call, failure);
-	else
-		use(call, call->sequence);
-}
-
 static void on_invite(const struct failure *failure, const struct stream_entry *entry,
 		      void *userdata)
 {
@@ -500,9 +485,7 @@ static void on_invite(const struct failure *failure, const struct stream_entry *
 			    boot_now_usec(), &why)) {
 	case ADMIT_CONSUME:
 		assert(record);
-		call->sequence = sequence;
-		call->eligibility =
-			eligibility_check(inviting->meshd->bus, request, on_eligibility, call);
+		use(call, sequence);
 		return;
 	case ADMIT_CONTINUE:
 		admit(call, sequence);

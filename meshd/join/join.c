@@ -171,7 +171,7 @@ static void sign_request(struct join *join)
 		.name = plan_name(join->config->name ? join->config->name : host.nodename),
 		.public_key = join->public_key,
 		.bus_key = join->identity.bus_key,
-		.features = (char **)features_supported,
+		.version = (char *)version_current,
 	};
 	text = admit_text(&join->request);
 	join->request.signature = signature_make(key, text);

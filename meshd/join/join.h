@@ -121,18 +121,6 @@ void join_files_close(struct join_files *files);
 /* Returns the exit code; a failure is logged. */
 int meshd_join(struct daemon *daemon, const struct meshd_config *config);
 
-/* --- eligibility.c: checks that a new machine has the features that the namespaces use */
-
-struct eligibility;
-/* Called once, from the loop; `failure` is NULL if the machine may join. The callback may free the
- * check. */
-typedef void (*eligibility_fn)(const struct failure *failure, void *userdata);
-/* `request` is borrowed until the check is freed. */
-struct eligibility *eligibility_check(struct bus *bus, const struct admit_request *request,
-				      eligibility_fn fn, void *userdata);
-/* Accepts NULL. */
-void eligibility_free(struct eligibility *eligibility);
-
 /* --- admission.c: claims a new machine's id, name and subnet, and writes its record */
 
 /* Either `failure` or `member` is set; both are borrowed. The callback may free the admission. */

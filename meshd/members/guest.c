@@ -63,6 +63,19 @@ static bool has_used(const struct invite *record, const struct admit_request *re
 	       streq(record->public_key, request->public_key);
 }
 
+/* An older machine would ignore the keys that are new since its version. The invite stays unused,
+ * so the token still works after an upgrade. */
+static enum admit_step check_version(const struct admit_request *request, struct failure *failure)
+{
+	if (!version_is_older(request->version))
+		return ADMIT_CONSUME;
+	failure_set(failure, FAILURE_REFUSED,
+		    "install the cluster's version of Ployz on that machine, and join again",
+		    "cannot admit machine %s: its version of Ployz is older than %s", request->name,
+		    version_current);
+	return ADMIT_REFUSE;
+}
+
 enum admit_step guest_admit(const struct guest *guest, const struct invite *record,
 			    const struct admit_request *request, const char *boot, uint64_t now,
 			    struct failure *failure)
@@ -80,7 +93,7 @@ enum admit_step guest_admit(const struct guest *guest, const struct invite *reco
 	else if (record->state != INVITE_ISSUED || guest->ended || has_ended(guest, boot, now))
 		why = record->revoked_by ? "the invite was revoked" : "the invite has expired";
 	else
-		return ADMIT_CONSUME;
+		return check_version(request, failure);
 	refuse(failure, request, why);
 	return ADMIT_REFUSE;
 }

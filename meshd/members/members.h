@@ -36,7 +36,6 @@ struct plan_machine {
 	const char *subnet;
 	const char *arch;
 	const char *version;
-	char *const *features;
 	const char *agentd_key, *certd_key, *operator_key;
 	/* The operator in operator.conf and its public key, or NULL. */
 	const char *operator_, *signing_key;

@@ -195,7 +195,6 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 
 	replace(&wanted->machine, machine->machine);
 	set_text(&wanted->version, machine->version, "version", &why);
-	set_list(&wanted->features, machine->features, "features", &why);
 	set_text(&wanted->arch, machine->arch, "architecture", &why);
 	set_key(&wanted->agentd_key, machine->agentd_key, "agentd", &why);
 	set_key(&wanted->certd_key, machine->certd_key, "certd", &why);

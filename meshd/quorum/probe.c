@@ -166,10 +166,9 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const v
 	probing->meshd = meshd;
 	probing->call = call;
 	probing->probe = codec_new(&store_probe_schema);
-	probing->probe->version = xstrdup(PLOYZ_VERSION);
+	probing->probe->version = xstrdup(version_current);
 	probing->probe->nats_version = version;
 	probing->probe->store_version = xstrdup(meshd->servers[0].version);
-	probing->probe->features = strv_copy(features_supported);
 	if (meshd->mesh)
 		probing->probe->unreached = mesh_unreached(meshd->mesh, LINK_DOWN_USEC);
 	probing->probe->room = free_bytes(meshd->config);

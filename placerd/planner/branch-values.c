@@ -65,11 +65,11 @@ void branch_values_check_env(struct planning *planning)
 		    key);
 }
 
-/* A released ployzctl, which sends no `derived`, gives a branch the values of the files. */
+/* A client that ignores the own values of a branch would give it those of the files. */
 void branch_values_check_secrets(struct plan *plan, const struct plan_input *input)
 {
-	if (input->manifest->derived || !input->before || !input->head || !input->head->lineage ||
-	    !branch_env_loses_secrets(input->before, input->manifest))
+	if (!input->manifest->ignores_own_values || !input->before || !input->head ||
+	    !input->head->lineage || !branch_env_loses_secrets(input->before, input->manifest))
 		return;
 	*array_add(plan->refusals, plan->n_refusals) = (struct plan_refusal){
 		.message = xasprintf(

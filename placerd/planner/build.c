@@ -192,9 +192,8 @@ const char *image_source_name(const struct placing *placing)
 	return seen_on(placing, placing->source)->image;
 }
 
-bool image_is_lost(const struct placing *placing, const struct host *host)
+bool image_is_lost(const struct placing *placing)
 {
 	return placing->pinned && !placing->source && !placing->reference &&
-	       placing->planning->input->relocation &&
-	       strv_contains(host->view->probe->features, feature_name(FEATURE_RECOVERY));
+	       placing->planning->input->relocation;
 }

@@ -1,8 +1,6 @@
 /* Diff (pure): lists the settings that a plan changes, and words the slots' reasons from them. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/manifest/derived.h"
-
 /* One image can have several ids, so only those of different images are compared. */
 static void add_digests(const struct placing *placing, struct release *from, struct release *to)
 {
@@ -112,8 +110,7 @@ static void add_traffic(struct differences *differences, const char *service)
 
 void diff_traffic(struct planning *planning)
 {
-	const bool may_begin = !planning->input->relocation &&
-			       features_none_lacks(planning->input, FEATURE_REGIONS);
+	const bool may_begin = !planning->input->relocation;
 	struct plan *plan = planning->plan;
 
 	for (size_t i = 0; i < planning->n_placings; i++) {
@@ -130,26 +127,6 @@ void diff_traffic(struct planning *planning)
 			plan->changes = true;
 		}
 	}
-}
-
-/* Names the change if nothing else differs, as in the first deploy after an upgrade. */
-void diff_derived(struct planning *planning)
-{
-	const struct plan_input *input = planning->input;
-	struct differences *differences = &planning->plan->differences;
-	const char *inside = "in the manifest", *beside = "beside the manifest";
-	bool moves_out = false;
-
-	if (planning->same_manifest || input->relocation || differences->count || !input->before ||
-	    head_is_empty(input->head) || derived_equal(input->before, input->manifest))
-		return;
-	moves_out = strv_count(input->manifest->derived) > strv_count(input->before->derived);
-	*array_add(differences->items, differences->count) = (struct difference){
-		.part = xstrdup("namespace"),
-		.field = xstrdup("derived keys"),
-		.from = xstrdup(moves_out ? inside : beside),
-		.to = xstrdup(moves_out ? beside : inside),
-	};
 }
 
 bool diff_is_committed(const struct placing *placing)

@@ -216,7 +216,7 @@ static char *by_image(const struct placing *placing, const struct host *host)
 			"image %s, which `ployzctl deploy` has built, is on no machine that "
 			"answers",
 			service->image);
-	if (image_is_lost(placing, host))
+	if (image_is_lost(placing))
 		return xasprintf("the committed image %s is on no machine that answers, and no "
 				 "registry is known to have it",
 				 service->image);

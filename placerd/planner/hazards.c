@@ -201,20 +201,6 @@ static void order_ports(const struct placing *placing, struct plan_slot *startin
 	}
 }
 
-static void warn_old_agentd(const struct placing *placing, const struct plan_slot *row)
-{
-	const struct host *host = host_find(placing->planning, row->from ?: row->machine);
-
-	if (row->old && !strv_contains(host->view->probe->features, feature_name(FEATURE_FENCING)))
-		plan_add_warning_once(placing->planning->plan,
-				      warning_new(WARNING_IMAGE_DATA_UNSUPPORTED,
-						  OBJECT_OF(row->service, host->view->member->id),
-						  next_step_new("upgrade that machine first"),
-						  "service %s loses the data in its image's VOLUME "
-						  "on machine %s, which has an older version",
-						  row->service, host->view->member->id));
-}
-
 /* Whether only the data in its mounts makes the single replica of a routed service pause. */
 static bool could_overlap(const struct placing *placing, const struct plan_slot *row)
 {
@@ -269,10 +255,8 @@ void hazards_plan(const struct placing *placing)
 			continue;
 		starts |= !row->finished;
 		warning = service_unmounted_warning(placing->service, hazards_image(placing, row));
-		if (warning) {
+		if (warning)
 			plan_add_warning_once(plan, warning);
-			warn_old_agentd(placing, row);
-		}
 		if (placing->update == UPDATE_STOP_FIRST)
 			stop_removed_writers(placing, row->machine);
 		order_writers(placing, row);

@@ -94,7 +94,7 @@ static char *hint_image(const struct placing *placing, const struct host *host)
 	if (!placing->source && str_starts(placing->service->image, IMAGE_BUILT))
 		return renewal_fails_over(placing) ? hint_failover_build(placing->planning)
 						   : xstrdup(NEXT_BUILD);
-	if (image_is_lost(placing, host))
+	if (image_is_lost(placing))
 		return xasprintf(
 			"start a machine that has it; or pull, load or build %s on machine "
 			"%s, and deploy the manifest again",

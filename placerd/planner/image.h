@@ -34,9 +34,8 @@ const struct host *image_source(const struct placing *placing, const struct host
 bool image_may_pull(const struct placing *placing, const struct host *host);
 /* Returns a name (borrowed) of the image on `placing->source`; that may be its id. */
 const char *image_source_name(const struct placing *placing);
-/* Whether a relocation to `host` can get the committed image from no machine and no registry. A
- * machine of a version without spares tries the image's name instead. */
-bool image_is_lost(const struct placing *placing, const struct host *host);
+/* Whether a relocation can get the committed image from no machine and no registry. */
+bool image_is_lost(const struct placing *placing);
 
 /* --- newest.c */
 

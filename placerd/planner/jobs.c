@@ -55,9 +55,6 @@ static const char *why_stopped(const struct planning *planning, const struct hos
 		return "it could write to the restored data";
 	if (old->image_data.count)
 		return "it writes to a VOLUME of its image";
-	/* An older leased would stop the run in the next deploy, without a warning. */
-	if (!features_none_lacks(planning->input, FEATURE_HEALTH))
-		return "a machine has an older version";
 	return NULL;
 }
 

@@ -3,7 +3,6 @@
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/rules/move-check.h"
-#include "lib/model/rules/support.h"
 
 /* Free disk space is compared in coarse steps, so that the executed plan has the target of the
  * previewed one. */
@@ -94,16 +93,6 @@ bool move_changes(const struct move *move, const char *machine)
 
 /* --- checks */
 
-static int check_feature(const struct host *host, struct failure *failure)
-{
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-
-	pairs_add(&needs, feature_name(FEATURE_VOLUMES), "a migration");
-	support_add(&support, host->view->member->id, host->view->probe->features, true);
-	return support_check(&support, &needs, failure);
-}
-
 static int check_service(const struct placing *placing, struct failure *failure)
 {
 	const char *name = placing->service->name, *shared = volume_shared(placing);
@@ -160,7 +149,7 @@ static int check_source(const struct planning *planning, const struct head_volum
 				   "volume %s is from deploy %s, which has not committed",
 				   record->name, record->uncommitted);
 	}
-	return check_feature(host_find(planning, record->machine), failure);
+	return 0;
 }
 
 int move_check_source(const struct move *move, struct failure *failure)
@@ -257,8 +246,7 @@ enum filter move_check_target(const struct move *move, struct host *host, struct
 	host_restore(host, &saved);
 	if (filter != FILTER_COUNT)
 		return filter;
-	if (check_feature(host, failure) < 0 ||
-	    check_namesakes(move, host->view->member->id, failure) < 0)
+	if (check_namesakes(move, host->view->member->id, failure) < 0)
 		return FILTER_VOLUME;
 	return FILTER_COUNT;
 }

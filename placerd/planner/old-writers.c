@@ -9,14 +9,12 @@
 struct old_writers {
 	char **services; /* those with a process that is stopped */
 	char **silent;	 /* machines whose instances cannot be stopped */
-	char **older;	 /* machines whose agentd cannot shorten a stop that has begun */
 };
 
 static void old_writers_clear(struct old_writers *writers)
 {
 	strv_free(writers->services);
 	strv_free(writers->silent);
-	strv_free(writers->older);
 }
 
 static bool has_process(const struct instance *instance)
@@ -41,26 +39,17 @@ static void survey(const struct planning *planning, const struct machine_view *v
 		    plan_keeps(planning->plan, old->id))
 			continue;
 		strv_push_unique(&writers->services, xstrdup(old->service));
-		if (old->state == INSTANCE_DRAINING &&
-		    !strv_contains(view->probe->features, feature_name(FEATURE_HEALING)))
-			strv_push_unique(&writers->older, xstrdup(view->member->id));
 	}
 }
 
 static void warn_killed(struct planning *planning, const struct old_writers *writers)
 {
 	_cleanup_free_ char *services = strv_join(writers->services, ", ");
-	_cleanup_free_ char *older = writers->older ? machines_phrase(writers->older) : NULL;
-	_cleanup_free_ char *exception =
-		older ? xasprintf("; the older version on %s lets those that are already stopping "
-				  "use their whole grace period, and the restore waits for them",
-				  older)
-		      : xstrdup("");
 
 	plan_warn(planning, WARNING_OLD_INSTANCES_KILLED, OBJECT_OF(planning->plan->ns), NEXT_NONE,
 		  "before the restored data takes writes, the old instances of %s get at most %d s "
-		  "to stop, and are then killed%s",
-		  services, RESTORING_GRACE_S, exception);
+		  "to stop, and are then killed",
+		  services, RESTORING_GRACE_S);
 }
 
 static void warn_silent(struct planning *planning, char *const *machines)

@@ -6,7 +6,6 @@
 #include "placerd/planner/relocation.h"
 #include "placerd/planner/stuck.h"
 
-#include "lib/model/manifest/derived.h"
 #include "lib/model/namespace/operations.h"
 #include "lib/model/rules/safeguards.h"
 
@@ -347,17 +346,16 @@ static void planning_clear(struct planning *planning)
 	map_clear(&planning->hashes, free);
 }
 
-static bool is_committed(const struct plan_input *input, const char *whole_hash)
+static bool is_committed(const struct plan_input *input, const char *hash)
 {
-	_cleanup_free_ char *hash = NULL;
+	_cleanup_free_ char *before = nullptr;
 
 	if (!input->head)
 		return false;
-	if (strv_count(input->manifest->derived))
-		hash = manifest_hash(input->manifest);
-	return streq(hash ?: whole_hash, input->head->hash) &&
-	       (!input->before || input->before == input->manifest ||
-		derived_equal(input->before, input->manifest));
+	if (input->before == input->manifest)
+		return true;
+	before = input->has_split_hash ? manifest_hash(input->before) : nullptr;
+	return streq(hash, before ?: input->head->hash);
 }
 
 static struct plan *make(const struct plan_input *input)
@@ -373,10 +371,9 @@ static struct plan *make(const struct plan_input *input)
 	plan->head = (int64_t)input->entry;
 	plan->sequence = (int64_t)input->sequence;
 	plan->revision = input->head ? input->head->revision : 0;
-	plan->hash = manifest_whole_hash(input->manifest);
-	plan->continuity = features_none_lacks(input, FEATURE_CONTINUITY);
-	plan->alike = features_none_lacks(input, FEATURE_ALIKE);
+	plan->hash = manifest_hash(input->manifest);
 	planning.same_manifest = is_committed(input, plan->hash);
+	plan->is_committed = planning.same_manifest && !streq(plan->hash, input->head->hash);
 	planning.wanted->ns = xstrdup(plan->ns);
 	for (size_t i = 0; i < input->manifest->n_services; i++)
 		head_add_service(planning.wanted, input->manifest, &input->manifest->services[i]);
@@ -386,7 +383,6 @@ static struct plan *make(const struct plan_input *input)
 	warn_unreachable(&planning);
 	warn_open(&planning);
 	warn_missing(&planning);
-	features_check(&planning);
 	paths_check_branches(&planning);
 	branch_values_check_env(&planning);
 	plan_slots(&planning);
@@ -401,41 +397,11 @@ static struct plan *make(const struct plan_input *input)
 	find_changes(&planning);
 	renewal_snapshots(&planning);
 	diff_traffic(&planning);
-	diff_derived(&planning);
 	return plan;
 }
 
-static bool changes_replicas(const struct plan_input *input)
-{
-	for (size_t i = 0; i < input->manifest->n_services; i++) {
-		const struct service *service = &input->manifest->services[i];
-		const struct service *before = manifest_service(input->before, service->name);
-
-		if (before && before->replicas != service->replicas)
-			return true;
-	}
-	return false;
-}
-
-static void warn_inherited(struct plan *plan, const struct plan_input *input,
-			   const struct manifest *completed)
-{
-	_cleanup_(strv_freep) char **omitted = derived_omitted(input->manifest, completed);
-	_cleanup_free_ char *names = strv_join(omitted, ", ");
-
-	if (omitted && !input->relocation && !changes_replicas(input))
-		plan_add_warning(
-			plan,
-			warning_new(WARNING_KEYS_KEPT, OBJECT_OF(plan->ns),
-				    next_step_new(
-					    "to remove one, use the cluster's version of ployzctl"),
-				    "these settings of a newer ployzctl stay: %s", names));
-}
-
-/* The derived keys stay in the manifest while a machine would not find them beside it. */
 struct plan *plan_make(const struct plan_input *input)
 {
-	_cleanup_json_ json_t *derived = NULL;
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
 	const struct lineage *lineage = safeguards_lineage(input->head, VERB_DEPLOY);
 	const bool protects = lineage && (lineage->auth || lineage->tls);
@@ -445,19 +411,12 @@ struct plan *plan_make(const struct plan_input *input)
 	/* The simulation of a recovery plans the committed manifest many times. */
 	if (input->manifest == input->before)
 		return make(input);
-	if (features_none_lacks(input, FEATURE_DERIVED))
-		derived = derived_choose(input->manifest, input->before);
-	if (derived || strv_count(input->manifest->derived) || protects) {
+	/* leased does the same, so that no client can remove the protection of a branch. */
+	if (protects) {
 		completed.manifest = manifest = codec_copy(&manifest_schema, input->manifest);
-		derived_apply(manifest, derived);
-	}
-	/* leased does the same to the manifest of a released ployzctl. */
-	if (protects)
 		safeguards_apply(lineage, input->head, manifest);
+	}
 	plan = make(&completed);
 	branch_values_check_secrets(plan, input);
-	if (derived && !input->manifest->derived)
-		warn_inherited(plan, input, manifest);
-	plan->derived = steal(derived);
 	return plan;
 }

@@ -33,6 +33,7 @@ struct plan_input {
 	uint64_t entry;			/* sequence of the entry that holds `head`, or 0 */
 	uint64_t sequence;		/* sequence of the last commit, or 0 */
 	const struct manifest *before;	/* committed manifest; NULL if not in the store */
+	bool has_split_hash;		/* the head's hash omits derived keys that `before` has */
 	const struct policy *policy;	/* the namespace's policy; NULL for the defaults */
 	const struct namespace_view *others;
 	size_t n_others;
@@ -402,7 +403,6 @@ bool diff_is_committed(const struct placing *placing);
 const char *diff_why_kept(const struct placing *placing);
 /* Fills the plan's `near`. Call it last: the change that it adds must cause no other. */
 void diff_traffic(struct planning *planning);
-void diff_derived(struct planning *planning);
 
 /* --- emptied.c, protection.c */
 
@@ -418,12 +418,6 @@ void protection_warn(struct planning *planning, const struct head_route *route,
 void listens_make(struct planning *planning);
 void routes_check(struct planning *planning);
 void routes_plan(struct planning *planning);
-
-/* --- features.c */
-
-void features_check(struct planning *planning);
-/* Only the machines that have answered count. */
-bool features_none_lacks(const struct plan_input *input, enum feature feature);
 
 /* --- quota.c */
 

@@ -9,7 +9,6 @@
 #include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/bound.h"
 #include "lib/model/rules/restore-placement.h"
-#include "lib/model/rules/support.h"
 
 /* Whether the deploy has other data and the committed code. A rollback brings its own code, and
  * runs its commands like any deploy. */
@@ -218,14 +217,11 @@ static bool prepares_machine(const struct placing *placing)
 
 static bool stays_finished(const struct placing *placing, const struct plan_slot *row)
 {
-	const struct probe *probe = host_find(placing->planning, row->machine)->view->probe;
-
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
 
 		if (slot->slot == row->slot && has_finished(placing, slot))
-			return support_has(probe->features, FEATURE_HEALING) &&
-			       (streq(slot->machine, row->machine) || !prepares_machine(placing));
+			return streq(slot->machine, row->machine) || !prepares_machine(placing);
 	}
 	return false;
 }

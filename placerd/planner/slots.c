@@ -317,7 +317,7 @@ void slots_replace_with(struct planning *planning)
 	_cleanup_free_ bool *done = xcalloc(planning->n_placings + 1, sizeof(*done));
 	const struct plan *plan = planning->plan;
 	bool found = planning->input->head && !plan->n_refusals;
-	const bool same_data = found && plan->continuity && !addresses_data_changes(planning);
+	const bool same_data = found && !addresses_data_changes(planning);
 
 	for (size_t i = 0; same_data && i < planning->n_placings; i++)
 		addresses_keep(&planning->placings[i]);

@@ -172,7 +172,7 @@ static bool keeps_older_image(const struct placing *placing)
 
 void spares_plan(struct planning *planning)
 {
-	if (planning->plan->n_refusals || !features_none_lacks(planning->input, FEATURE_RECOVERY))
+	if (planning->plan->n_refusals)
 		return;
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		struct placing placing = planning->placings[i];

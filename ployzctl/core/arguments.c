@@ -402,6 +402,16 @@ static int parse_line(struct ployzctl *ctl, struct command *command, struct fail
 			       (int)strv_count(line), line, &command->words, failure);
 }
 
+/* Returns the first row of new_commands[] that the command line uses, or NULL. */
+static const struct new_command *novelty_of(const struct verb *verb, const struct command *command)
+{
+	for (const struct new_command *row = new_commands; row->name; row++)
+		if (streq(row->name, verb->name) &&
+		    (!row->option || arguments_value(command, row->option)))
+			return row;
+	return nullptr;
+}
+
 int arguments_take(struct ployzctl *ctl, struct command *command)
 {
 	const struct verb *verb = ctl->verb;
@@ -419,6 +429,7 @@ int arguments_take(struct ployzctl *ctl, struct command *command)
 	r = take_global(ctl, verb);
 	if (r)
 		return r;
+	ctl->novelty = novelty_of(verb, command);
 	count = strv_count(command->words);
 	if (count < verb->min)
 		return refuse_missing(verb);

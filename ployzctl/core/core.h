@@ -10,7 +10,6 @@
 #include <assert.h>
 
 #include "lib/codec/document.h"
-#include "lib/model/rules/support.h"
 #include "lib/ployz.h"
 #include "ployzctl/core/await.h"
 #include "ployzctl/core/syntax/syntax.h"
@@ -80,17 +79,16 @@ struct names {
 };
 
 struct ployzctl {
-	const struct verb *verb; /* the verb that is running, or NULL */
-	const char *schedule;	 /* whose run this command is, or NULL */
+	const struct verb *verb;	   /* the verb that is running, or NULL */
+	const char *schedule;		   /* whose run this command is, or NULL */
+	const struct new_command *novelty; /* what the command line uses, or NULL */
 	struct global_options options;
 	struct context context;
 	char *context_file;  /* file from which the context was read, or NULL */
 	const char *machine; /* id of the machine that receives the requests */
 	const char *local;   /* machine that hosts the bus server; defaults to `machine` */
 	struct names names;
-	struct support support; /* the members' last answers about their features */
-	uint64_t support_usec;	/* the time of these answers, on the boot-time clock */
-	sd_event *loop;		/* set by session_open */
+	sd_event *loop; /* set by session_open */
 	struct bus *bus;
 	struct quotes *quotes;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
@@ -202,19 +200,19 @@ void session_end(struct ployzctl *ctl, int exit_code);
 int session_sign_in(const struct ployzctl *ctl, sd_event *loop, struct bus **ret,
 		    struct failure *failure);
 
-/* --- features.c: refuses a command while a member lacks a feature that it needs */
-/* Checks the features of a manifest; if it needs none, nothing is read or sent. Returns like
- * await_answer(). */
-int features_check_manifest(struct ployzctl *ctl, const struct manifest *manifest,
-			    struct failure *failure);
-/* The same for one feature. `action` completes "cannot". */
-int features_check(struct ployzctl *ctl, enum feature feature, const char *action,
-		   struct failure *failure);
-/* Checks the feature of a command, such as `secret seal`. Returns 0, or an exit code after printing
- * an error. */
-int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
-/* Whether one daemon of the session's machine has the feature, or does not answer. */
-bool features_here(struct ployzctl *ctl, const char *daemon, enum feature feature);
+/* --- new-commands.c */
+struct new_command {
+	const char *name; /* of the verb */
+	const char *option; /* the key of one of the verb's own options; NULL: the verb is new */
+};
+extern const struct new_command new_commands[]; /* ends with a row without a name */
+
+/* --- novelty.c */
+/* Neither check reads anything unless something new is used. The first returns like await_answer().
+ * The second checks ctl->novelty, and returns 0, or an exit code after printing an error. */
+int novelty_check_manifest(struct ployzctl *ctl, const struct manifest *manifest,
+			   struct failure *failure);
+int novelty_check_command(struct ployzctl *ctl);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns
@@ -399,9 +397,6 @@ char **snapshot_machines(const struct snapshot *snapshot);
 /* Returns the ids of the instances on these machines whose last fact is that they have finished,
  * without those of jobs. The caller owns the list. */
 char **snapshot_finished(const struct snapshot *snapshot, char *const *machines);
-/* The first is for writes and advice, and the second for checks; see support_judge(). */
-bool snapshot_all_have(const struct snapshot *snapshot, enum feature feature);
-bool snapshot_none_lacks(const struct snapshot *snapshot, enum feature feature);
 
 /* --- schedules.c */
 /* Fills the timetable. The jobs are those of `snapshot`, or without one, those in the store.

@@ -364,7 +364,6 @@ static int check_migration(struct ployzctl *ctl, struct answers *answers)
 /* The first requests of a session. */
 static int check_cluster(struct ployzctl *ctl)
 {
-	const enum feature feature = ctl->verb ? ctl->verb->flags >> VERB_FEATURE_SHIFT : 0;
 	_cleanup_(answers_clear) struct answers migration = { 0 };
 	int code = 0;
 
@@ -376,7 +375,7 @@ static int check_cluster(struct ployzctl *ctl)
 		return ctl->exit_code;
 	names_show(ctl, true);
 	code = check_migration(ctl, &migration);
-	return code || !feature ? code : features_require(ctl, feature, ctl->verb->name);
+	return code ?: novelty_check_command(ctl);
 }
 
 /* The session cannot move to another host, because replies are addressed to one machine's bus. */
@@ -461,7 +460,6 @@ void session_close(struct ployzctl *ctl)
 	quotes_end(ctl);
 	next_use_logs(NULL);
 	names_clear(&ctl->names);
-	support_clear(&ctl->support);
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);
 	tunnel_free(steal(ctl->tunnel));

@@ -378,26 +378,3 @@ char **snapshot_machines(const struct snapshot *snapshot)
 			strv_push(&ids, xstrdup(snapshot->members[i]->id));
 	return ids;
 }
-
-static enum support_verdict judge_support(const struct snapshot *snapshot, enum feature feature)
-{
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
-	struct support_tally tally = { .feature = feature };
-
-	for (char **machine = machines; machine && *machine; machine++) {
-		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
-
-		support_count(&tally, facts, facts ? facts->features : NULL);
-	}
-	return support_judge(&tally);
-}
-
-bool snapshot_all_have(const struct snapshot *snapshot, enum feature feature)
-{
-	return judge_support(snapshot, feature) == SUPPORT_ALL;
-}
-
-bool snapshot_none_lacks(const struct snapshot *snapshot, enum feature feature)
-{
-	return judge_support(snapshot, feature) != SUPPORT_LACKING;
-}

@@ -25,9 +25,6 @@ enum verb_flag {
 };
 /* The exit code of a VERB_COMMAND that fails by itself; every other code may be the command's. */
 #define EXIT_OWN_FAILURE 125
-/* A further flag: session_open() refuses the verb while a member lacks this enum feature. */
-#define VERB_NEEDS(feature) ((unsigned)(feature) << VERB_FEATURE_SHIFT)
-#define VERB_FEATURE_SHIFT 16
 /* The sections of the help, in its order. Within a section, verbs have the order of the table. */
 enum verb_group {
 	VERBS_DAILY,

@@ -287,7 +287,7 @@ static void answer_plan(const struct plan_request *request, struct plan *plan)
 	const struct release after = { .manifest = request->manifest };
 
 	plan->ns = xstrdup(request->manifest->ns);
-	plan->hash = manifest_whole_hash(request->manifest);
+	plan->hash = manifest_hash(request->manifest);
 	plan->head = plan->sequence = (int64_t)sequence_of(plan->ns);
 	plan->changes = plan->compared = true;
 	if (before) {
@@ -329,7 +329,7 @@ void answers_ask(_unused_ struct ployzctl *ctl, struct answers *answers, enum su
 static void commit_manifest(struct head *head, const struct deploy_request *request)
 {
 	const struct manifest *manifest = request->manifest;
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 }, digests = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs digests = { NULL, 0 };
 	struct release release = { .ns = head->ns,
 				   .revision = head->revision,
 				   .number = head->revision,
@@ -350,9 +350,6 @@ static void commit_manifest(struct head *head, const struct deploy_request *requ
 			(struct head_volume){ .name = xstrdup(manifest->volumes[i].name),
 					      .machine = xstrdup("m1"),
 					      .generation = 1 };
-	manifest_features(manifest, &needs);
-	for (size_t i = 0; i < needs.count; i++)
-		strv_push(&head->features, xstrdup(needs.items[i].key));
 	release.digests = digests;
 	store_append(STREAM_MANIFESTS, "release", codec_print(&release_schema, &release));
 	head->release = (int64_t)cluster.n_logged;
@@ -428,30 +425,6 @@ int session_open(struct ployzctl *ctl)
 	return 0;
 }
 
-bool features_here(_unused_ struct ployzctl *ctl, _unused_ const char *daemon,
-		   _unused_ enum feature feature)
-{
-	return true;
-}
-
-int features_check(_unused_ struct ployzctl *ctl, _unused_ enum feature feature,
-		   _unused_ const char *action, _unused_ struct failure *failure)
-{
-	return 0;
-}
-
-int features_check_manifest(_unused_ struct ployzctl *ctl, _unused_ const struct manifest *manifest,
-			    _unused_ struct failure *failure)
-{
-	return 0;
-}
-
-int features_require(_unused_ struct ployzctl *ctl, _unused_ enum feature feature,
-		     _unused_ const char *command)
-{
-	return 0;
-}
-
 /* --- the operator */
 
 static void write_file(const char *path, const char *text)
@@ -518,8 +491,7 @@ static void add_machine(const char *id)
 
 	store_member(id, "active");
 	store_append(STREAM_FACTS, subject,
-		     xasprintf("{\"machine\":\"%s\",\"agentd_key\":\"%s\",\"features\":[\"%s\"]}",
-			       id, public_key, feature_name(FEATURE_CONTINUITY)));
+		     xasprintf("{\"machine\":\"%s\",\"agentd_key\":\"%s\"}", id, public_key));
 }
 
 /* Starts an empty cluster, and enters an empty directory. */

@@ -15,10 +15,9 @@
 #define REMOVED(id) "intent.member." id " {'id':'" id "','life_cycle':'removed'}"
 #define FACTS(id, more) "facts." id " {'machine':'" id "','agentd_key':'key of " id "'" more "}"
 #define OLD_FACTS(id) FACTS(id, "")
-#define SEALS ",'features':['secret-seal']"
-#define SIGNS(id, name, key) FACTS(id, SEALS ",'operator':'" name "','signing_key':'" KEY_##key "'")
+#define SIGNS(id, name, key) FACTS(id, ",'operator':'" name "','signing_key':'" KEY_##key "'")
 #define SIGNS_OWN(id, name, key) \
-	FACTS(id, SEALS ",'own_operator':true,'operator':'" name "','signing_key':'" KEY_##key "'")
+	FACTS(id, ",'own_operator':true,'operator':'" name "','signing_key':'" KEY_##key "'")
 #define ALL "'namespaces':['*'],'system':true,'cluster':true"
 #define OPERATOR(name, key, scopes)                                                       \
 	"intent.operator." name " {'name':'" name "','operator':'root','key':'" KEY_##key \

@@ -96,7 +96,6 @@ static inline void loss_case_begin(struct loss_case *c, const char *machines, co
 						.free_bytes = (int64_t)world->probes[i]->disk_free
 								      ?: 1024 * MIB };
 		world->views[i].copies = &listings[i];
-		world->probes[i]->features = strv_copy(features_supported);
 		for (size_t j = 0; j < head->n_services; j++)
 			see_image(world->probes[i], head->services[j].digest,
 				  head->services[j].digest);

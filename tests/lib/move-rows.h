@@ -19,7 +19,7 @@
 #define WEB(more) SHOP(SERVICE("web", more), "")
 
 /* `request` is a relocation if it begins with `{'service'`, `{'from'` or `{'spread'`, and otherwise
- * the manifest to deploy. Every machine has all features, unless it has `feature=old`. `edit`
+ * the manifest to deploy.  `edit`
  * changes the committed state. */
 struct row {
 	const char *name, *world, *before, *running, *request, *expected;
@@ -83,8 +83,6 @@ static char *plan_text(const struct plan *plan)
 static void equip(struct world *world, const struct manifest *manifest)
 {
 	for (size_t i = 0; i < world->n_machines; i++) {
-		if (!world->probes[i]->features)
-			world->probes[i]->features = strv_copy(features_supported);
 		for (size_t j = 0; j < manifest->n_services; j++) {
 			_cleanup_free_ char *id = image_id(manifest->services[j].image);
 
@@ -102,6 +100,8 @@ static struct plan *plan_request(struct world *world, const char *request)
 		deploys ? NULL : from_text(&relocation_schema, request);
 	struct plan_input input = input_of(world, deploys ? manifest : world->before);
 
+	if (deploys)
+		manifest->ignores_own_values = true;
 	equip(world, input.manifest);
 	input.relocation = relocation;
 	return plan_make(&input);

@@ -152,8 +152,6 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		probe->engine_version = steal(value);
 	else if (streq(key, "pool"))
 		probe->btrfs = true;
-	else if (streq(key, "feature"))
-		strv_push(&probe->features, steal(value));
 	else if (streq(key, "reserved")) { /* ns:deploy,memory */
 		struct reservation *r = array_add(probe->reservations, probe->n_reservations);
 		_cleanup_(strv_freep) char **parts = strv_split(value, ":,");

@@ -39,6 +39,7 @@ static int print_admit(char **argv)
 {
 	char *comma = strchr(argv[5], ',');
 	struct admit_request request = {
+		.version = (char *)version_current,
 		.invite = argv[1],
 		.fingerprint = argv[2],
 		.machine = argv[3],

@@ -117,9 +117,6 @@ printf '%s\n' "$usages" | while read -r usage; do
 done >"$work/verbs"
 is "$(cat "$work/verbs")" '' "the pages list every verb's own options, and no others"
 
-same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 == "Features" {print $3}')" \
-	"$(sed -n 's/^FEATURE(.*"\(.*\)")$/\1/p' lib/base/features.def)" 'ployzctl(1) has every feature'
-
 # --- exit codes
 
 codes() {

@@ -4,6 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/crypto/nkey.h"
 #include "lib/crypto/signature.h"
+#include "lib/base/previous-release.h"
 
 #define MINUTE_USEC (60 * 1000000ll)
 
@@ -141,12 +142,12 @@ static const struct codec_field admit_request_fields[] = {
 	FIELD(struct admit_request, signature, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = 2 * SIGNATURE_KEY_LENGTH,
 	      .note = "signature made with the temporary nkey from the token, hex"),
-	FIELD(struct admit_request, features, CODEC_STRV,
-	      .note = "features that the new machine supports"),
+	FIELD(struct admit_request, version, CODEC_STRING, .note = "of Ployz on the new machine"),
 	FIELD_END,
 };
 const struct codec_schema admit_request_schema = {
 	.name = "admit_request",
+	.after_encode = previous_add_features,
 	.size = sizeof(struct admit_request),
 	.fields = admit_request_fields,
 	.check = check_admit_request,

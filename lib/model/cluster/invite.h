@@ -64,7 +64,7 @@ struct admit_request { /* meshd.admit */
 	char *public_key;  /* WireGuard public key of the new machine, base64 */
 	char *bus_key;	   /* public nkey of the new machine */
 	char *signature;   /* signature of admit_text() by the guest's ed25519 key */
-	char **features;
+	char *version;
 };
 struct admitted {
 	struct member *member;

@@ -7,6 +7,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
+#include "lib/base/previous-release.h"
 
 const char *const life_cycle_names[] = {
 	[MACHINE_JOINING] = "joining",	 [MACHINE_ACTIVE] = "active",
@@ -59,8 +60,6 @@ static const struct codec_field machine_facts_fields[] = {
 	FIELD(struct machine_facts, endpoints, CODEC_STRV,
 	      .note = "WireGuard endpoints, as address:port"),
 	FIELD(struct machine_facts, version, CODEC_STRING),
-	FIELD(struct machine_facts, features, CODEC_STRV,
-	      .note = "features that the machine supports"),
 	FIELD(struct machine_facts, arch, CODEC_STRING,
 	      .note = "CPU architecture as reported by the container engine"),
 	FIELD(struct machine_facts, cpus, CODEC_INT, .flags = CODEC_OMIT),
@@ -88,6 +87,7 @@ static const struct codec_field machine_facts_fields[] = {
 };
 const struct codec_schema machine_facts_schema = {
 	.name = "machine_facts",
+	.after_encode = previous_add_features,
 	.size = sizeof(struct machine_facts),
 	.fields = machine_facts_fields,
 };

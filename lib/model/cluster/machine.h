@@ -45,7 +45,6 @@ struct machine_facts {
 	char *machine;
 	char **endpoints; /* WireGuard endpoints, as address:port */
 	char *version;
-	char **features;  /* of its meshd; a downgrade to a version without features keeps them */
 	char *arch;	  /* in the engine's notation, such as x86_64 */
 	int64_t cpus;	  /* total */
 	uint64_t memory;  /* total, bytes */

@@ -4,6 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/model/cluster/machine.h"
 #include "lib/model/cluster/nats-version.h"
+#include "lib/base/previous-release.h"
 
 const char *const quorum_verb_names[] = {
 	[QUORUM_SHOW] = "show",
@@ -129,8 +130,6 @@ static const struct codec_field store_probe_fields[] = {
 	      .note = "of the nats-server that runs its store"),
 	FIELD(struct store_probe, nats_version, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .max = NAME_LENGTH_MAX),
-	FIELD(struct store_probe, features, CODEC_STRV,
-	      .note = "features that the machine supports"),
 	FIELD(struct store_probe, room, CODEC_SIZE, .note = "disk space available to a store"),
 	FIELD(struct store_probe, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .note = "highest store generation known to the machine"),
@@ -149,7 +148,8 @@ static const struct codec_field store_probe_fields[] = {
 	FIELD_LIST(struct store_probe, recent, n_recent, CODEC_LIST, &entry_name_schema),
 	FIELD_END,
 };
-const struct codec_schema store_probe_schema = SCHEMA(store_probe);
+const struct codec_schema store_probe_schema =
+	SCHEMA(store_probe, .after_encode = previous_add_features);
 
 static const struct codec_field probed_machine_fields[] = {
 	FIELD(struct probed_machine, machine, CODEC_NAME, .flags = CODEC_REQUIRED),

@@ -86,8 +86,7 @@ struct entry_name {
 struct store_probe {
 	char *version, *nats_version;
 	char *store_version; /* of the nats-server of its store; NULL: none, or not known */
-	char **features;
-	uint64_t room; /* free disk space available to a store, in bytes */
+	uint64_t room;	     /* free disk space available to a store, in bytes */
 	/* Highest store generation known to the machine, whether observed or announced. */
 	int64_t generation;
 	bool usable;	     /* the machine can use the store */

@@ -6,7 +6,6 @@
 
 #define TRUST_NETWORKS_MAX 512
 #define TRUST_HEADERS_MAX 16
-#define TRUST_USER "`route trust`" /* in messages about the feature that it needs */
 
 /* ployz.v1.intent.gateway.trust, and the request leased.route.trust */
 struct route_trust {

@@ -6,7 +6,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/str.h"
 #include "lib/codec/text.h"
-#include "lib/model/manifest/derived.h"
 #include "lib/model/manifest/manifest-check.h"
 #include "lib/model/manifest/manifest-forms.h"
 #include "lib/model/manifest/manifest-hint.h"
@@ -178,7 +177,6 @@ int manifest_from_nodes(struct node *root, struct manifest **ret, char ***ret_er
 	*ret_errors = c.errors;
 	if (c.errors)
 		return -EINVAL;
-	derived_apply(manifest, NULL);
 	*ret = steal(manifest);
 	return 0;
 }

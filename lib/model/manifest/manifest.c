@@ -5,18 +5,12 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/model/manifest/derived.h"
 
 #define MSEC 1000ll
 #define SECOND (1000 * MSEC)
 #define MINUTE (60 * SECOND)
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
-#define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
-#define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
-#define FOR_HEALTH .flags = CODEC_OMIT, .feature = FEATURE_HEALTH
-#define FOR_CONTINUITY .flags = CODEC_OMIT, .feature = FEATURE_CONTINUITY
-#define FOR_ALIKE .flags = CODEC_OMIT, .feature = FEATURE_ALIKE
 #define UNKNOWN_OF(name) .unknown = offsetof(struct name, unknown)
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
@@ -232,8 +226,7 @@ static const struct codec_field tcp_route_fields[] = {
 	      .note = "name of one of the service's ports"),
 	FIELD(struct tcp_route, listen, CODEC_INT, PORT_NUMBER,
 	      .note = "port number on the gateway"),
-	FIELD(struct tcp_route, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .feature = FEATURE_TLS),
+	FIELD(struct tcp_route, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema tcp_route_schema = SCHEMA(tcp_route);
@@ -275,18 +268,18 @@ static const struct codec_field ready_fields[] = {
 	      .initial = 5 * SECOND),
 	FIELD(struct ready, retries, CODEC_INT, .min = 1, .max = 10000, .initial = 30),
 	FIELD(struct ready, start_period, CODEC_DURATION, .min = 0, .max = READY_PERIOD_MAX_USEC),
-	FIELD(struct ready, image, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct ready, restart, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct ready, fail_fast, CODEC_BOOL, FOR_HEALTH),
-	FIELD(struct ready, check_interval, CODEC_DURATION, FOR_HEALTH, .min = 100 * MSEC,
+	FIELD(struct ready, image, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, restart, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, fail_fast, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, check_interval, CODEC_DURATION, .flags = CODEC_OMIT, .min = 100 * MSEC,
 	      .max = HOUR),
-	FIELD(struct ready, check_retries, CODEC_INT, FOR_HEALTH, .min = 1, .max = 10000),
-	FIELD(struct ready, check_from_image, CODEC_BOOL, FOR_HEALTH),
-	FIELD(struct ready, restart_after, CODEC_DURATION, FOR_HEALTH, .min = 0,
+	FIELD(struct ready, check_retries, CODEC_INT, .flags = CODEC_OMIT, .min = 1, .max = 10000),
+	FIELD(struct ready, check_from_image, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, restart_after, CODEC_DURATION, .flags = CODEC_OMIT, .min = 0,
 	      .max = READY_PERIOD_MAX_USEC),
-	FIELD(struct ready, restart_hung, CODEC_BOOL, FOR_CONTINUITY),
-	FIELD(struct ready, strict, CODEC_BOOL, FOR_CONTINUITY),
-	FIELD(struct ready, any_port, CODEC_BOOL, FOR_ALIKE,
+	FIELD(struct ready, restart_hung, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, strict, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct ready, any_port, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the default probe accepts any of the service's TCP ports"),
 	FIELD_END,
 };
@@ -320,8 +313,8 @@ static const struct codec_field resources_fields[] = {
 	      .note = "size of /dev/shm"),
 	FIELD(struct resources, ulimits, CODEC_CUSTOM, .custom = &ulimits_custom,
 	      .schema = &ulimit_schema),
-	FIELD(struct resources, cpu_limit, CODEC_REAL, FOR_COMPOSE, .min = 0, .max = 4096),
-	FIELD(struct resources, memory_limit, CODEC_SIZE, FOR_COMPOSE),
+	FIELD(struct resources, cpu_limit, CODEC_REAL, .flags = CODEC_OMIT, .min = 0, .max = 4096),
+	FIELD(struct resources, memory_limit, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema resources_schema = SCHEMA(resources);
@@ -340,7 +333,7 @@ static const struct codec_field pre_deploy_fields[] = {
 	FIELD(struct pre_deploy, command, CODEC_STRV, .flags = CODEC_REQUIRED),
 	FIELD(struct pre_deploy, timeout, CODEC_DURATION, .min = SECOND, .max = DAY,
 	      .initial = 5 * MINUTE),
-	FIELD(struct pre_deploy, with_entrypoint, CODEC_BOOL, FOR_CONTINUITY),
+	FIELD(struct pre_deploy, with_entrypoint, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
@@ -402,42 +395,43 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "other namespaces whose containers may connect"),
 	FIELD(struct service, pre_deploy, CODEC_POINTER, .schema = &pre_deploy_schema),
-	FIELD(struct service, once, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct service, may_finish, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct service, aliases, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, compose_project, CODEC_NAME, .feature = FEATURE_ALIKE,
+	FIELD(struct service, once, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, may_finish, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, aliases, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, compose_project, CODEC_NAME,
 	      .note = "PROJECT-SERVICE-1 and SERVICE.PROJECT_default resolve in the namespace"),
-	FIELD(struct service, compose_networks, CODEC_STRV, .feature = FEATURE_ALIKE,
+	FIELD(struct service, compose_networks, CODEC_STRV,
 	      .note = "SERVICE.NETWORK resolves in the namespace"),
-	FIELD(struct service, replace_with, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, working_dir, CODEC_STRING, FOR_COMPOSE),
-	FIELD(struct service, init, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct service, read_only, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct service, tty, CODEC_BOOL, FOR_COMPOSE),
-	FIELD(struct service, extra_hosts, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, devices, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, group_add, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, expand, CODEC_STRV, FOR_COMPOSE),
-	FIELD(struct service, depends_on_start, CODEC_STRV, FOR_PROJECTS),
-	FIELD(struct service, create_paths, CODEC_STRV, FOR_PROJECTS),
-	FIELD(struct service, network, CODEC_ENUM, FOR_PROJECTS, .names = network_access_names),
-	FIELD(struct service, new_privileges, CODEC_BOOL, FOR_PROJECTS),
-	FIELD(struct service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
-	      .feature = FEATURE_SCHEDULES),
+	FIELD(struct service, replace_with, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, working_dir, CODEC_STRING, .flags = CODEC_OMIT),
+	FIELD(struct service, init, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, read_only, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, tty, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, extra_hosts, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, devices, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, group_add, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, expand, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, depends_on_start, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, create_paths, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, network, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = network_access_names),
+	FIELD(struct service, new_privileges, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct service, schedule, CODEC_POINTER, .schema = &job_schedule_schema),
 	FIELD(struct service, traffic, CODEC_ENUM, .flags = CODEC_OMIT,
-	      .names = traffic_policy_names, .feature = FEATURE_REGIONS,
+	      .names = traffic_policy_names,
 	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
-	FIELD(struct service, follow_addresses, CODEC_STRV, FOR_CONTINUITY),
-	FIELD_KEY(struct service, expose, "check_ports", CODEC_STRV, FOR_CONTINUITY),
-	FIELD(struct service, movable, CODEC_BOOL, .flags = CODEC_OMIT, .feature = FEATURE_HEALING,
+	FIELD(struct service, follow_addresses, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD_KEY(struct service, expose, "check_ports", CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct service, movable, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "heal and rebalance may move it, although it is bound to its machine"),
-	FIELD(struct service, overlap, CODEC_ENUM, FOR_ALIKE, .names = overlap_policy_names,
+	FIELD(struct service, overlap, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = overlap_policy_names,
 	      .note = "when an old instance runs until its successor is ready; absent: always"),
-	FIELD(struct service, after_commit, CODEC_BOOL, FOR_ALIKE,
+	FIELD(struct service, after_commit, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "its process is started only when the namespace's routes answer"),
-	FIELD(struct service, file_owners, CODEC_PAIRS, .feature = FEATURE_ALIKE,
+	FIELD(struct service, file_owners, CODEC_PAIRS,
 	      .note = "UID:GID or UID:GID:MODE for a path of `files`"),
-	FIELD(struct service, remembered, CODEC_PAIRS, .feature = FEATURE_ALIKE,
+	FIELD(struct service, remembered, CODEC_PAIRS,
 	      .note = "what the next translation of the Compose project compares; no effect"),
 	FIELD_END,
 };
@@ -452,17 +446,16 @@ static const struct codec_field volume_fields[] = {
 	FIELD(struct volume, owner, CODEC_STRING, .note = "uid:gid"),
 	FIELD(struct volume, perm, CODEC_STRING, .note = "octal"),
 	FIELD(struct volume, snapshot, CODEC_ENUM, .flags = CODEC_OMIT,
-	      .names = snapshot_policy_names, .feature = FEATURE_BRANCHES),
+	      .names = snapshot_policy_names),
 	FIELD(struct volume, keep_snapshots, CODEC_INT, .flags = CODEC_OMIT, .min = 1, .max = 100,
-	      .feature = FEATURE_BRANCHES, .note = "absent: 3"),
-	FIELD(struct volume, standby, CODEC_BOOL, FOR_CONTINUITY, .initial = true),
-	FIELD(struct volume, backup, CODEC_BOOL, .flags = CODEC_OMIT, .initial = true,
-	      .feature = FEATURE_OFFSITE),
+	      .note = "absent: 3"),
+	FIELD(struct volume, standby, CODEC_BOOL, .flags = CODEC_OMIT, .initial = true),
+	FIELD(struct volume, backup, CODEC_BOOL, .flags = CODEC_OMIT, .initial = true),
 	FIELD(struct volume, max_pause, CODEC_DURATION, .flags = CODEC_OMIT, .min = SECOND,
-	      .max = MAX_PAUSE_LIMIT_USEC, .feature = FEATURE_PAUSES,
+	      .max = MAX_PAUSE_LIMIT_USEC,
 	      .note = "the longest freeze for a standby, snapshot, branch or backup; absent: 30s"),
 	FIELD(struct volume, pause_budget, CODEC_DURATION, .flags = CODEC_OMIT, .min = 10 * MSEC,
-	      .max = 15 * MINUTE, .feature = FEATURE_PAUSES,
+	      .max = 15 * MINUTE,
 	      .note = "the pause that `ployzctl protect` may cause in 15 minutes; absent: 3s"),
 	FIELD_END,
 };
@@ -554,12 +547,12 @@ static const struct codec_field manifest_fields[] = {
 	      .note = "namespaces that may claim paths on a host, or hosts covered by a wildcard"),
 	FIELD(struct manifest, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "default `reachable_from` for all services"),
-	FIELD(struct manifest, variables, CODEC_STRV, FOR_PROJECTS),
-	FIELD(struct manifest, branch_env, CODEC_PAIRS, .feature = FEATURE_SHIP),
+	FIELD(struct manifest, variables, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct manifest, branch_env, CODEC_PAIRS),
 	FIELD_END,
 };
 static const struct codec_field manifest_local_fields[] = {
-	FIELD(struct manifest, derived, CODEC_STRV),
+	FIELD(struct manifest, ignores_own_values, CODEC_BOOL),
 	FIELD_END,
 };
 const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true, UNKNOWN_OF(manifest),
@@ -760,7 +753,7 @@ char *service_hash(const struct service *service, const char *digest)
 
 	for (size_t i = 0; not_the_container[i]; i++)
 		json_object_del(json, not_the_container[i]);
-	/* A derived key cannot count here; plan_changes_owners() replaces the instances. */
+	/* The stored hashes omit this key; plan_changes_owners() replaces the instances. */
 	json_object_del(json, "file_owners");
 	if (service->schedule)
 		json_object_set_new_nocheck(json, "schedule", json_true());
@@ -777,14 +770,6 @@ char *service_hash(const struct service *service, const char *digest)
 }
 
 char *manifest_hash(const struct manifest *manifest)
-{
-	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest);
-
-	json_decref(derived_split(manifest->derived, json));
-	return hash_json(json);
-}
-
-char *manifest_whole_hash(const struct manifest *manifest)
 {
 	_cleanup_json_ json_t *json = codec_encode(&manifest_schema, manifest);
 

@@ -274,9 +274,7 @@ struct manifest {
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
 	struct pairs branch_env;     /* see lib/model/namespace/branch-env.h */
-	/* SERVICE.KEY of each derived key; see lib/model/manifest/derived.h. NULL: the manifest is
-	 * from a program that does not distinguish them. */
-	char **derived;
+	bool ignores_own_values;     /* its client does; see OWN_VALUES_FIELD */
 	json_t *unknown; /* here and above: the keys of a later version in a stored manifest */
 };
 extern const char *const volume_mode_names[];
@@ -336,8 +334,6 @@ struct setting *service_route_secret(const struct service *service, const struct
 struct setting *service_any_secret(const struct service *service, const struct setting *last);
 bool manifest_has_secrets(const struct manifest *manifest);
 bool manifest_has_route_secrets(const struct manifest *manifest);
-/* Like codec_features(), and includes the features that a value needs. */
-void manifest_features(const struct manifest *manifest, struct pairs *needs);
 /* Fills `ret` with the service's readiness probe; its pointers are borrowed. The default is a TCP
  * probe of the first TCP port, or an uptime of READY_RUNNING_USEC if there is no such port. */
 void service_ready(const struct service *service, struct ready *ret);
@@ -352,9 +348,7 @@ enum update_order service_update(const struct manifest *manifest, const struct s
  * the probe schedule and the times of a job are excluded. If `digest` is not NULL, it replaces the
  * image name. The caller frees the result. */
 char *service_hash(const struct service *service, const char *digest);
-/* Return the SHA-256 hash of the manifest as it is stored, and of the manifest with its derived
- * keys. The caller frees it. */
+/* Returns the SHA-256 hash of the manifest. The caller owns it. */
 char *manifest_hash(const struct manifest *manifest);
-char *manifest_whole_hash(const struct manifest *manifest);
 
 #endif

@@ -41,8 +41,7 @@ struct route_options {
 extern const struct codec_schema route_options_schema;
 
 /* The rows of the member `at` of `type`, whose keys are those of the enclosing object. */
-#define ROUTE_OPTION(type, at, key, codec, ...) \
-	FIELD_KEY(type, at key, #key, codec, .feature = FEATURE_TLS, __VA_ARGS__)
+#define ROUTE_OPTION(type, at, key, codec, ...) FIELD_KEY(type, at key, #key, codec, __VA_ARGS__)
 #define ROUTE_OPTION_FIELDS(type, at)                                                         \
 	ROUTE_OPTION(type, at, tls, CODEC_CUSTOM, .flags = CODEC_NOT_NULL,                    \
 		     .custom = &route_tls_custom),                                            \
@@ -61,12 +60,10 @@ extern const struct codec_schema route_options_schema;
 		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,             \
 			     .names = backend_protocol_names),                                \
 		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),      \
-		FIELD_KEY(type, at sticky, "sticky", CODEC_BOOL, .flags = CODEC_OMIT,         \
-			  .feature = FEATURE_EDGE),                                           \
-		FIELD_KEY(type, at compress, "compress", CODEC_BOOL, .flags = CODEC_OMIT,     \
-			  .feature = FEATURE_EDGE),                                           \
+		FIELD_KEY(type, at sticky, "sticky", CODEC_BOOL, .flags = CODEC_OMIT),        \
+		FIELD_KEY(type, at compress, "compress", CODEC_BOOL, .flags = CODEC_OMIT),    \
 		FIELD_KEY(type, at max_errors, "max_errors", CODEC_CUSTOM,                    \
-			  .feature = FEATURE_TRAFFIC, .custom = &route_max_errors_custom)
+			  .custom = &route_max_errors_custom)
 #define ROUTE_HSTS_MAX_USEC (3650LL * 24 * 3600 * 1000000)
 #define ROUTE_TIMEOUT_MAX_USEC (24LL * 3600 * 1000000)
 #define ROUTE_REDIRECT_MAX 1024

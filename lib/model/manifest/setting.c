@@ -53,7 +53,7 @@ static const struct codec_field env_value_fields[] = {
 	FIELD(struct setting, secret, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
-	FIELD(struct setting, field, CODEC_STRING, .feature = FEATURE_COMPOSE),
+	FIELD(struct setting, field, CODEC_STRING),
 	FIELD_END,
 };
 const struct codec_schema env_value_schema = {
@@ -68,10 +68,9 @@ static const struct codec_field file_value_fields[] = {
 	FIELD(struct setting, secret, CODEC_NAME, .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
 	FIELD(struct setting, mode, CODEC_STRING, .note = "octal; absent: 0444"),
-	FIELD(struct setting, field, CODEC_STRING, .feature = FEATURE_COMPOSE),
-	FIELD(struct setting, base64, CODEC_STRING, .feature = FEATURE_COMPOSE),
-	FIELD(struct setting, directory, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .feature = FEATURE_COMPOSE),
+	FIELD(struct setting, field, CODEC_STRING),
+	FIELD(struct setting, base64, CODEC_STRING),
+	FIELD(struct setting, directory, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema file_value_schema = {

@@ -1,7 +1,7 @@
 /* Schemas of deploy records, deploy requests and progress events. */
 #include "lib/model/namespace/deploy.h"
 
-#include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/own-values-field.h"
 #include "lib/model/namespace/approval.h"
 #include "lib/model/namespace/takeover.h"
 
@@ -251,7 +251,7 @@ static const struct codec_field deploy_request_fields[] = {
 		  .note = "only for requests without a manifest"),
 	FIELD(struct deploy_request, manifest, CODEC_POINTER, .schema = &manifest_schema,
 	      .note = "only for deploy, branch, recover and failover requests"),
-	DERIVED_NAMES_FIELD(struct deploy_request),
+	OWN_VALUES_FIELD(struct deploy_request),
 	FIELD(struct deploy_request, verb, CODEC_NAME, .text = "deploy"),
 	FIELD_KEY(struct deploy_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),

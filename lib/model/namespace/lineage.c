@@ -167,11 +167,6 @@ void lineage_protect(const struct lineage *lineage, struct manifest *manifest, i
 		}
 }
 
-bool lineage_needs_previews(const struct lineage *lineage)
-{
-	return lineage->internal || lineage->auth || lineage->tls || lineage->expire;
-}
-
 char **lineage_apply(const struct lineage *lineage, const char *ns, struct manifest *manifest)
 {
 	char **omitted = NULL;

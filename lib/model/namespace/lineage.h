@@ -52,8 +52,6 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 /* Gives the routes the passwords and the certificates of the branch. A route that gets the secret
  * refers to `version`, which may be 0. */
 void lineage_protect(const struct lineage *lineage, struct manifest *manifest, int64_t version);
-/* Whether the lineage has a setting that needs FEATURE_PREVIEWS. */
-bool lineage_needs_previews(const struct lineage *lineage);
 /* Returns the source and the ancestors; the caller owns the list. */
 char **lineage_sources(const struct lineage *lineage);
 /* Whether a route of the manifest has this host. */

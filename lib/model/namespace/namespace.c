@@ -5,6 +5,7 @@
 #include "lib/model/manifest/route-key.h"
 #include "lib/model/namespace/deploy.h"
 #include "lib/model/namespace/operations.h"
+#include "lib/base/previous-release.h"
 
 static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, slot, CODEC_INT, .flags = CODEC_REQUIRED,
@@ -215,8 +216,6 @@ static const struct codec_field head_fields[] = {
 	      .note = "generation of the store"),
 	FIELD(struct head, nonce, CODEC_STRING, .note = "lets the writer recognise its own entry"),
 	FIELD(struct head, hash, CODEC_STRING, .note = "hash of the committed manifest"),
-	FIELD(struct head, features, CODEC_STRV,
-	      .note = "features that the committed manifest needs"),
 	FIELD(struct head, release, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence of the committed manifest in PLOYZ_MANIFESTS"),
 	FIELD(struct head, release_number, CODEC_INT, .flags = CODEC_OMIT,
@@ -258,6 +257,7 @@ static const struct codec_field head_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema head_schema = { .name = "head",
+					  .after_encode = previous_add_to_head,
 					  .size = sizeof(struct head),
 					  .fields = head_fields };
 

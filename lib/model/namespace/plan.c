@@ -4,11 +4,12 @@
 #include "lib/base/address.h"
 #include "lib/base/str.h"
 #include "lib/model/cluster/backup.h"
-#include "lib/model/manifest/derived.h"
+#include "lib/model/namespace/own-values-field.h"
 #include "lib/model/manifest/registry.h"
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/namespace/published.h"
 #include "lib/model/namespace/takeover.h"
+#include "lib/base/previous-release.h"
 
 const char *const slot_action_names[] = {
 	[SLOT_KEEP] = "keep",
@@ -81,7 +82,6 @@ static const struct codec_field probe_fields[] = {
 	      .note = "the gateway listens there for its fallback"),
 	FIELD(struct probe, gateway_address, CODEC_STRING,
 	      .note = "address on which the gateway listens for tcp routes"),
-	FIELD(struct probe, features, CODEC_STRV, .note = "features that the machine supports"),
 	FIELD_LIST(struct probe, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
 	FIELD(struct probe, unenforced, CODEC_STRV,
 	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
@@ -95,6 +95,7 @@ static const struct codec_field probe_fields[] = {
 };
 const struct codec_schema probe_schema = {
 	.name = "probe",
+	.after_encode = previous_add_features,
 	.size = sizeof(struct probe),
 	.fields = probe_fields,
 };
@@ -305,17 +306,14 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
 	FIELD(struct plan, near, CODEC_STRV, .note = "services whose traffic stays in its region"),
-	FIELD(struct plan, derived, CODEC_CUSTOM, .custom = &verbatim_custom,
-	      .note = "the `derived` of the new release"),
 	FIELD(struct plan, digest, CODEC_STRING,
 	      .note = "only from ployzctl plan: the value for deploy --approved"),
-	FIELD(struct plan, alike, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the machines that have answered have the feature of this name"),
-	FIELD(struct plan, continuity, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the machines that have answered have the feature of this name"),
+	FIELD(struct plan, is_committed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the manifest is the committed one, although its hash differs"),
 	FIELD_END,
 };
 const struct codec_schema plan_schema = { .name = "plan",
+					  .after_encode = previous_add_to_plan,
 					  .size = sizeof(struct plan),
 					  .fields = plan_fields };
 
@@ -386,7 +384,7 @@ const struct codec_schema failover_terms_schema = SCHEMA(failover_terms);
 static const struct codec_field plan_request_fields[] = {
 	FIELD(struct plan_request, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &manifest_schema),
-	DERIVED_NAMES_FIELD(struct plan_request),
+	OWN_VALUES_FIELD(struct plan_request),
 	FIELD(struct plan_request, deploy, CODEC_NAME,
 	      .note = "deploy that requests the plan; absent for a preview"),
 	FIELD(struct plan_request, for_good, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -63,7 +63,6 @@ struct probe {
 	char **gateway_https;  /* the same for HTTPS, while a route needs it */
 	bool passes_https;     /* the gateway has those also without a route, for its fallback */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
-	char **features;
 	struct obstacle *obstacles;
 	size_t n_obstacles;
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
@@ -196,7 +195,7 @@ struct plan {
 	struct plan_refusal *refusals; /* any refusal prevents the execution of the plan */
 	size_t n_refusals;
 	char **unreachable; /* machines that did not answer the probe */
-	char *hash;	    /* manifest_whole_hash */
+	char *hash;	    /* manifest_hash */
 	char **unready;	    /* kept instances that run but are not ready */
 	char **finishing;   /* replaced instances of jobs whose runs may finish */
 	/* In a failover: the services whose pre_deploy command, or whose process if they run once,
@@ -204,11 +203,9 @@ struct plan {
 	char **migrations;
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
-	char **near;	 /* the services that get `near` in the head */
-	json_t *derived; /* the values of the derived keys, or NULL */
-	char *digest;	 /* set only by `ployzctl plan`; see approval_digest() */
-	bool continuity; /* the machines that have answered have FEATURE_CONTINUITY */
-	bool alike;	 /* likewise FEATURE_ALIKE */
+	char **near;	   /* the services that get `near` in the head */
+	char *digest;	   /* set only by `ployzctl plan`; see approval_digest() */
+	bool is_committed; /* the manifest is the committed one, although its hash differs */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */

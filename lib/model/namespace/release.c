@@ -2,7 +2,6 @@
 #include "lib/model/namespace/release.h"
 
 #include "lib/base/str.h"
-#include "lib/model/manifest/derived.h"
 
 static const struct codec_field release_fields[] = {
 	FIELD_KEY(struct release, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -14,9 +13,8 @@ static const struct codec_field release_fields[] = {
 	FIELD(struct release, hash, CODEC_STRING, .note = "hash of the manifest and the image ids"),
 	FIELD(struct release, manifest, CODEC_POINTER, .flags = CODEC_REQUIRED | CODEC_KEEP_UNKNOWN,
 	      .schema = &manifest_schema),
-	FIELD_KEY(struct release, manifest, "derived", CODEC_CUSTOM,
-		  .custom = &derived_values_custom,
-		  .note = "further keys of the manifest, which the user has not written"),
+	FIELD(struct release, split_hash, CODEC_STRING,
+	      .note = "of the manifest without the keys that were stored beside it"),
 	FIELD(struct release, digests, CODEC_PAIRS, .note = "image id of each service"),
 	FIELD(struct release, references, CODEC_PAIRS,
 	      .note = "NAME@DIGEST of those that a registry has"),
@@ -27,22 +25,43 @@ static const struct codec_field release_fields[] = {
 	FIELD_END,
 };
 
-static json_t *merge_derived(const json_t *json)
+/* `path` has the form `routes.0.http.sticky`. */
+static void put(json_t *json, const char *path, const json_t *value)
 {
-	const json_t *values = json_object_get(json, "derived");
-	json_t *merged = values ? json_deep_copy(json) : json_incref((json_t *)json);
+	_cleanup_(strv_freep) char **keys = strv_split(path, ".");
+	int64_t index = 0;
 
-	derived_merge(json_object_get(merged, "manifest"), values);
-	return merged;
+	for (char **key = keys; key && *key; key++) {
+		if (!key[1])
+			json_object_set_new(json, *key, json_deep_copy(value));
+		else if (int_parse(*key, 0, INT32_MAX, &index) == 0)
+			json = json_array_get(json, (size_t)index);
+		else
+			json = json_object_get(json, *key);
+	}
 }
 
-static void split_derived(const void *object, json_t *json)
+/* Versions 0.4.0 and 0.5.0 have stored some keys beside the manifest, as "derived": {SERVICE:
+ * {PATH: VALUE}}. Their heads have the hash of the manifest without these keys. */
+static json_t *merge_derived(const json_t *json)
 {
-	const struct release *release = object;
+	json_t *derived = json_object_get(json, "derived");
+	json_t *merged = derived ? json_deep_copy(json) : json_incref((json_t *)json);
+	json_t *manifest = json_object_get(merged, "manifest"), *keys = nullptr, *value = nullptr;
+	const char *service = nullptr, *path = nullptr;
+	_cleanup_free_ char *text = nullptr, *hash = nullptr;
 
-	if (release->manifest)
-		json_decref(derived_split(release->manifest->derived,
-					  json_object_get(json, "manifest")));
+	if (!derived || !json_is_object(manifest))
+		return merged;
+	text = json_sorted(manifest);
+	hash = hash_hex(text, strlen(text));
+	json_object_set_new(merged, "split_hash", json_string(hash));
+	json_object_del(merged, "derived");
+	json_object_foreach (derived, service, keys)
+		json_object_foreach (keys, path, value)
+			put(json_object_get(json_object_get(manifest, "services"), service), path,
+			    value);
+	return merged;
 }
 
 const struct codec_schema release_schema = {
@@ -50,7 +69,6 @@ const struct codec_schema release_schema = {
 	.size = sizeof(struct release),
 	.fields = release_fields,
 	.before_decode = merge_derived,
-	.after_encode = split_derived,
 };
 
 char *release_hash(const struct manifest *manifest, const struct pairs *digests)
@@ -66,6 +84,11 @@ char *release_hash(const struct manifest *manifest, const struct pairs *digests)
 	json_object_set_new(json, "digests", images);
 	text = json_sorted(json);
 	return hash_hex(text, strlen(text));
+}
+
+char *release_manifest_hash(const struct release *release)
+{
+	return xstrdup(release->split_hash) ?: manifest_hash(release->manifest);
 }
 
 bool release_is_of(const struct release *release, const char *ns, int64_t revision)

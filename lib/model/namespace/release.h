@@ -13,7 +13,9 @@ struct release {
 	char *deploy;
 	char *hash; /* release_hash */
 	struct manifest *manifest;
-	struct pairs digests;	 /* service → image id */
+	char *split_hash;     /* see release_manifest_hash(); NULL unless it was stored with derived
+				 keys */
+	struct pairs digests; /* service → image id */
 	struct pairs references; /* service → NAME@DIGEST, if a registry has its image */
 	/* The last revisions before it. The log may drop their entries, and a head names only
 	 * HEAD_EARLIER_MAX, so older ones are found from release to release. */
@@ -28,6 +30,8 @@ DEFINE_MODEL(release);
  * a recovery that lost manifests, the sequence may hold a later one. `release` may be NULL. */
 bool release_is_of(const struct release *release, const char *ns, int64_t revision);
 
+/* Returns the `hash` of the heads that refer to the release. The caller owns it. */
+char *release_manifest_hash(const struct release *release);
 /* SHA-256 over manifest and digests; owned by the caller. */
 char *release_hash(const struct manifest *manifest, const struct pairs *digests);
 

@@ -1,6 +1,8 @@
 /* Schemas of the request for planned recoveries, and of its answer. */
 #include "lib/model/recovery/risk.h"
 
+#include "lib/base/previous-release.h"
+
 #include "lib/model/namespace/published.h"
 
 const char *const risk_copy_names[] = { "none", "standby", "backup", "snapshot", "old-copy", NULL };
@@ -15,8 +17,6 @@ static const struct codec_field risk_request_fields[] = {
 	FIELD(struct risk_request, absent, CODEC_STRV, .note = "members that are not asked"),
 	FIELD(struct risk_request, stores, CODEC_STRV, .note = "the machines of the quorum"),
 	FIELD(struct risk_request, offsite, CODEC_POINTER, .schema = &offsite_state_schema),
-	FIELD(struct risk_request, failover, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the client has the verb failover"),
 	FIELD(struct risk_request, deploys, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the deploys of the failover are wanted"),
 	FIELD(struct risk_request, skipped, CODEC_PAIRS, .flags = CODEC_OMIT,
@@ -29,7 +29,8 @@ static const struct codec_field risk_request_fields[] = {
 	      .note = "with protection, only these are read; none: all"),
 	FIELD_END,
 };
-const struct codec_schema risk_request_schema = SCHEMA(risk_request);
+const struct codec_schema risk_request_schema =
+	SCHEMA(risk_request, .after_encode = previous_add_to_risk_request);
 
 #define COUNT_FIELD(member, ...) \
 	FIELD(struct risk_service, member, CODEC_INT, .max = INT32_MAX, __VA_ARGS__)

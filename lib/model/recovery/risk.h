@@ -14,7 +14,6 @@ struct risk_request {
 	char **absent;	 /* the members that have just failed to answer; they are not asked */
 	char **stores;	 /* the machines of the quorum */
 	struct offsite_state *offsite; /* NULL: the cluster makes no backups */
-	bool failover;		       /* the client has that verb */
 	bool deploys;		       /* the answer has the deploys of the failover */
 	struct pairs skipped;	       /* NAMESPACE/SERVICE → why the failover leaves it out */
 	bool leave_paths;	       /* this field and the next: see struct failover_terms */

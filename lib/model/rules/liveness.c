@@ -39,8 +39,7 @@ char **witnesses_next(struct witnesses *witnesses, struct peers_request *ret_req
 	if (!witnesses->asked)
 		strv_push(&next, xstrdup(witnesses->self));
 	for (char **member = witnesses->members; witnesses->unreached && *member; member++)
-		if (!strv_contains(witnesses->asked, *member) &&
-		    !strv_contains(witnesses->outdated, *member) && runs(witnesses, *member))
+		if (!strv_contains(witnesses->asked, *member) && runs(witnesses, *member))
 			strv_push(&next, xstrdup(*member));
 	return next;
 }
@@ -64,7 +63,6 @@ void witnesses_clear(struct witnesses *witnesses)
 		peer_list_free(i->value);
 	map_clear(&witnesses->reports, NULL);
 	strv_free(steal(witnesses->members));
-	strv_free(steal(witnesses->outdated));
 	strv_free(steal(witnesses->asked));
 	strv_free(steal(witnesses->unreached));
 }
@@ -76,7 +74,6 @@ struct votes {
 	size_t count;
 	size_t others;
 	char **silent; /* members that run, and have not reported */
-	bool outdated; /* all of these are too old to be asked */
 	char **absent; /* the remaining ones */
 };
 
@@ -89,7 +86,7 @@ static void votes_clear(struct votes *votes)
 
 static struct votes votes_count(const struct witnesses *witnesses, const char *machine)
 {
-	struct votes votes = { .outdated = true };
+	struct votes votes = { 0 };
 
 	for (char **member = witnesses->members; member && *member; member++) {
 		const struct peer_list *list = map_get(&witnesses->reports, *member);
@@ -105,8 +102,6 @@ static struct votes votes_count(const struct witnesses *witnesses, const char *m
 		else
 			strv_push(&votes.absent, xstrdup(*member));
 	}
-	for (char **member = votes.silent; member && *member; member++)
-		votes.outdated &= strv_contains(witnesses->outdated, *member);
 	return votes;
 }
 
@@ -128,9 +123,8 @@ static struct liveness judge_votes(struct votes *votes)
 	struct liveness verdict = { .state = LIVENESS_UNKNOWN };
 
 	if (votes->silent) {
-		verdict.reason = xasprintf("%s may still reach it, and meshd there %s", names,
-					   votes->outdated ? "cannot be asked before its upgrade"
-							   : "does not answer");
+		verdict.reason =
+			xasprintf("%s may still reach it, and meshd there does not answer", names);
 		verdict.silent = steal(votes->silent);
 	} else if (!liveness_is_majority(votes->count, votes->others)) {
 		verdict.reason = xasprintf("%zu of the %zu other members miss its echoes, which is "

@@ -15,7 +15,6 @@
 struct witnesses {
 	const char *self; /* the machine that asks; borrowed */
 	char **members;
-	char **outdated; /* the members whose meshd is too old to be asked */
 	char **asked;
 	char **unreached;   /* the members whose echoes `self` does not get */
 	struct map reports; /* machine → struct peer_list */

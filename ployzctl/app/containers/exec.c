@@ -127,9 +127,6 @@ static int attach(struct ployzctl *ctl, struct replica *replica, struct attach_c
 	channel_prepare();
 	if (session_open(ctl))
 		return -ENOTCONN;
-	if (command->with_entrypoint &&
-	    features_require(ctl, FEATURE_CONTINUITY, "run --with-entrypoint"))
-		return -EOPNOTSUPP;
 	if (command->terminal)
 		channel_measure(command);
 	stream = replica_open(ctl, replica, spawns ? SUBJECT_AGENT_SPAWN : SUBJECT_AGENT_EXEC,

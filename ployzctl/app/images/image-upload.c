@@ -56,27 +56,17 @@ static int await_presence(struct upload *upload, const char *id, struct failure 
 /* --- choosing the machine and the layers */
 
 /* Without the scope for the cluster, an operator may send only the builds of its namespaces. */
-static int choose_requests(struct upload *upload, const struct keyring *keyring,
-			   struct failure *failure)
+static void choose_namespace(struct upload *upload, const struct keyring *keyring)
 {
 	struct ployzctl *ctl = upload->ctl;
 	const struct operator_record *own =
 		ctl->context.operator_ ? keyring_operator(keyring, ctl->context.operator_) : NULL;
-	const int r = features_check(ctl, FEATURE_SHIP, "send an image from this host", failure);
 
 	if (own && !own->cluster && str_starts(upload->image, IMAGE_BUILT)) {
 		const char *rest = upload->image + strlen(IMAGE_BUILT);
 
 		upload->ns = xstrndup(rest, strcspn(rest, "/"));
 	}
-	upload->packing = r == 0;
-	if (r == 0 || failure->code != FAILURE_REFUSED)
-		return r;
-	failure_clear(failure);
-	if (upload->ns)
-		return features_check(ctl, FEATURE_REVOCATION, "send an image with this key",
-				      failure);
-	return features_check(ctl, FEATURE_DAILY, "send an image from this host", failure);
 }
 
 static void ask_layers(struct upload *upload, const char *machine, uint64_t usec)
@@ -195,10 +185,9 @@ static int prepare(struct upload *upload, const char *id, struct failure *failur
 		r = await_presence(upload, id, failure);
 	if (r == 0)
 		r = image_save_start(&upload->save, failure);
-	if (r == 0)
-		r = choose_requests(upload, &keyring, failure);
+	choose_namespace(upload, &keyring);
 	/* A rewritten archive may have another digest, and has only one architecture. */
-	upload->packing &= !strchr(upload->image, '@') && !image_is_id(upload->image);
+	upload->packing = !strchr(upload->image, '@') && !image_is_id(upload->image);
 	if (r != 0 || !upload->packing)
 		return r;
 	r = choose_machine(upload, &keyring.members);

@@ -19,23 +19,15 @@ const struct verb_options options_ns_policy = { policy_rows, 0, NULL };
 
 static const struct policy_key {
 	const char *name;
-	bool list;
-	enum feature privilege; /* the feature that a privilege needs; FEATURE_NONE: it is none */
+	bool list, is_privilege;
 } keys[POLICY_KEYS] = {
-	{ "instances", false, FEATURE_NONE },
-	{ "memory", false, FEATURE_NONE },
-	{ "cpus", false, FEATURE_NONE },
-	{ "log", false, FEATURE_NONE },
-	{ "secrets", false, FEATURE_NONE },
-	{ "ports", true, FEATURE_NONE },
-	{ "host_paths", true, FEATURE_COMPOSE },
-	{ "capabilities", true, FEATURE_COMPOSE },
-	{ "devices", true, FEATURE_COMPOSE },
-	{ "sysctls", true, FEATURE_COMPOSE },
-	{ "host_network", false, FEATURE_COMPOSE },
-	{ "privileged", false, FEATURE_COMPOSE },
-	{ "new_privileges", false, FEATURE_PROJECTS },
-	{ "registry", false, FEATURE_REGISTRIES },
+	{ "instances", false, false },	   { "memory", false, false },
+	{ "cpus", false, false },	   { "log", false, false },
+	{ "secrets", false, false },	   { "ports", true, false },
+	{ "host_paths", true, true },	   { "capabilities", true, true },
+	{ "devices", true, true },	   { "sysctls", true, true },
+	{ "host_network", false, true },   { "privileged", false, true },
+	{ "new_privileges", false, true }, { "registry", false, true },
 };
 
 /* Returns the key of a KEY=VALUE argument, or NULL. */
@@ -47,31 +39,15 @@ static const struct policy_key *key_of(const char *change)
 	return NULL;
 }
 
-static bool has_cdi_name(const char *change)
+static bool changes_privilege(char *const *changes)
 {
-	_cleanup_(strv_freep) char **items = strv_split(strchr(change, '=') + 1, ",");
-
-	for (char **item = items; item && *item; item++)
-		if (cdi_name_valid(*item))
-			return true;
-	return false;
-}
-
-/* Returns the latest feature that the changed privileges need, if there are any. */
-static enum feature privileges_feature(char *const *changes)
-{
-	enum feature latest = FEATURE_NONE;
-
 	for (; changes && *changes; changes++) {
 		const struct policy_key *key = key_of(*changes);
 
-		if (key && key->privilege > latest)
-			latest = key->privilege;
-		/* An older leased would drop the name of a CDI device. */
-		if (str_starts(*changes, "devices=") && has_cdi_name(*changes))
-			latest = MAX2(latest, FEATURE_ALIKE);
+		if (key && key->is_privilege)
+			return true;
 	}
-	return latest;
+	return false;
 }
 
 static bool is_boolean(const struct policy_key *key)
@@ -183,8 +159,7 @@ static int change(struct ployzctl *ctl, struct policy **policy, char *const *cha
 		  uint64_t sequence, struct failure *failure)
 {
 	struct policy_change request = { .sequence = (int64_t)sequence,
-					 .privileges =
-						 privileges_feature(changes) != FEATURE_NONE };
+					 .privileges = changes_privilege(changes) };
 	const int r = policy_apply(policy, changes, failure);
 
 	if (r < 0)
@@ -230,7 +205,5 @@ int verb_ns_policy(struct ployzctl *ctl, const struct command *command)
 	char *const *changes = command->words + 1;
 	int code = assignment_arguments(changes) ?: session_open(ctl);
 
-	if (!code && privileges_feature(changes))
-		code = features_require(ctl, privileges_feature(changes), "ns policy");
 	return code ? code : run(ctl, command->words[0], changes);
 }

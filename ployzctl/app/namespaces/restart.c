@@ -143,22 +143,12 @@ static int restart(struct redeploy *redeploy, struct service *service, _unused_ 
 	return 0;
 }
 
-/* Only the machine that executes the deploy needs the feature, because a lost one cannot be
- * upgraded. */
 static int restart_with_command(struct redeploy *redeploy, struct service *service,
 				const char *word, const struct target *target)
 {
-	struct ployzctl *ctl = redeploy->filling.task.ctl;
-
 	if (target->name && !service->pre_deploy)
 		return session_refuse(FAILURE_REFUSED, "omit --pre-deploy",
 				      "cannot run the pre_deploy command of %s: it has none", word);
-	if (!redeploy->relocation.pre_deploy && !features_here(ctl, "leased", FEATURE_HEALING))
-		return session_refuse(
-			FAILURE_REFUSED, "upgrade it with `ployzctl upgrade run`",
-			"cannot run a pre_deploy command in a restart: machine %s has "
-			"an older version",
-			ctl->machine);
 	redeploy->relocation.pre_deploy = true;
 	return restart(redeploy, service, word, target);
 }

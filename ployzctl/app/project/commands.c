@@ -244,8 +244,7 @@ static int rehearse_plan(struct project *project, rehearse_fn rehearse)
 	int64_t sequence = 0;
 
 	fflush(stdout);
-	return features_require(project->ctl, FEATURE_PREVIEWS, "plan --rehearse")
-		       ?: builds_run(project, false)
+	return builds_run(project, false)
 		       ?: rehearsing_run(project, rehearse, &project->rehearsal, &sequence);
 }
 
@@ -479,14 +478,6 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 		code = read_project(&project, options);
 	if (!code)
 		code = takeover_add(&project, image_option(options), &task);
-	if (!code && options->watch)
-		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
-	if (!code && options->rehearse)
-		code = features_require(ctl, FEATURE_PREVIEWS, "deploy --rehearse");
-	if (!code && options->approved)
-		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
-	if (!code && options->pull)
-		code = features_require(ctl, FEATURE_CONTINUITY, "deploy --pull");
 	if (!code && options->pull)
 		code = builds_choose_pulls(&project, command->words);
 	if (code)

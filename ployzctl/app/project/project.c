@@ -1,7 +1,6 @@
 /* Reads a manifest or a Compose project, whichever the files are. */
 #include "ployzctl/app/project/project.h"
 
-#include "lib/model/manifest/derived.h"
 #include "lib/model/namespace/branch-env.h"
 #include "ployzctl/client/deploy/branch-variables.h"
 #include "ployzctl/core/screen.h"
@@ -53,7 +52,7 @@ static int read_release(struct project *project)
 	if (await_entry(project->ctl, STREAM_MANIFESTS, NULL, (uint64_t)project->head->release,
 			&release_schema, &project->release, &failure) < 0)
 		return await_report(project->ctl, &failure);
-	hash = project->release ? manifest_hash(project->release->manifest) : NULL;
+	hash = project->release ? release_manifest_hash(project->release) : NULL;
 	if (!streq(hash, project->head->hash))
 		release_free(steal(project->release));
 	return 0;
@@ -207,94 +206,6 @@ static bool has_value(void *userdata, const struct setting *committed, const cha
 	return is_equal;
 }
 
-static bool has_refinements(const struct manifest *manifest)
-{
-	for (size_t i = 0; i < manifest->n_services; i++)
-		if (manifest->services[i].depends_on_start || manifest->services[i].create_paths ||
-		    (manifest->services[i].may_finish && manifest->services[i].replace_with))
-			return true;
-	return manifest->variables;
-}
-
-/* An older placerd would run a finished job again with each of its dependencies. */
-static void drop_following(const struct project *project, struct service *service)
-{
-	const struct manifest *committed = project->release ? project->release->manifest : NULL;
-	const struct service *before =
-		committed ? manifest_service(committed, service->name) : NULL;
-
-	if (service->may_finish && !(before && before->replace_with))
-		strv_free(steal(service->replace_with));
-}
-
-static void drop_refinements(const struct project *project)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct manifest *manifest = project->manifest;
-
-	if (!has_refinements(manifest) ||
-	    features_check(project->ctl, FEATURE_PROJECTS, "use all keys of the project",
-			   &failure) == 0 ||
-	    !failure.message)
-		return;
-	terminal_line(stderr,
-		      "warning: %s; until all machines are upgraded, every `depends_on` waits for "
-		      "readiness, a service that may be a job is not replaced with its "
-		      "dependencies, and no host path is created",
-		      failure.message);
-	strv_free(steal(manifest->variables));
-	for (size_t i = 0; i < manifest->n_services; i++) {
-		strv_free(steal(manifest->services[i].depends_on_start));
-		strv_free(steal(manifest->services[i].create_paths));
-		drop_following(project, &manifest->services[i]);
-	}
-}
-
-/* A project that an older version has deployed must stay deployable during an upgrade. A key of
- * `x-ployz` stays, and the plan refuses it. Returns whether all members read derived keys; placerd
- * does not know that of a member that is down. */
-static bool adapt_to_members(struct project *project)
-{
-	/* The latest feature is first, because a member that has it also has the earlier ones. */
-	static const struct {
-		enum feature feature;
-		const char *action, *effect;
-	} rows[] = {
-		{ FEATURE_ALIKE, "apply all defaults of Compose",
-		  "some names of Compose do not resolve, every service overlaps with its "
-		  "successor, "
-		  "only its first port shows that it is ready, and no file gets its owner" },
-		{ FEATURE_CONTINUITY, "apply all of `depends_on`, `expose` and `healthcheck`",
-		  "a dependent that would pause keeps running when its dependency gets a new "
-		  "address, exposed ports are not tested, and a hung replica is not restarted" },
-		{ FEATURE_EDGE, "apply all labels for Traefik",
-		  "`sticky` and `compress` have no effect" },
-		{ FEATURE_HEALTH, "apply all health settings",
-		  "a ready replica is probed every five intervals and is unready after two "
-		  "failures, and a new one that keeps exiting gets its full time to start" },
-	};
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
-
-	manifest_features(project->manifest, &needs);
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-		if (!pairs_get(&needs, feature_name(rows[i].feature)) &&
-		    !(rows[i].feature >= FEATURE_DERIVED && strv_count(project->manifest->derived)))
-			continue;
-		/* The plan repeats the check, and reports any other failure. */
-		if (features_check(project->ctl, rows[i].feature, rows[i].action, &failure) == 0 ||
-		    failure.code != FAILURE_REFUSED)
-			return rows[i].feature >= FEATURE_DERIVED;
-		if (derived_drop(project->manifest, rows[i].feature))
-			terminal_line(stderr,
-				      "warning: %s; until you deploy again after the upgrade, %s",
-				      failure.message, rows[i].effect);
-	}
-	drop_refinements(project);
-	return false;
-}
-
 static int print_shared(const struct project *project, const char *source)
 {
 	_cleanup_(project_clear) struct project other = {
@@ -398,8 +309,6 @@ static int open_namespace(struct project *project)
 		return code;
 	if (project->builds)
 		builds_begin(project);
-	if (c->project && !adapt_to_members(project))
-		derived_apply(project->manifest, NULL);
 	return takeover_prepare(project) ?: choose_values(project);
 }
 

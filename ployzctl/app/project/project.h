@@ -17,7 +17,6 @@ struct project_takeover {
 	bool accepts_variables, accepts_neighbours;
 	bool is_searched;
 	char **unsearched;		 /* the machines that have not answered */
-	char **older;			 /* those whose version prevents a search */
 	struct takeover *found;		 /* NULL: there is nothing to take over */
 	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
 	char **remarks;			 /* the notes and warnings that are not printed yet */

@@ -324,7 +324,7 @@ int takeover_decide_options(struct project *project, const char *image_option,
 		return failure_set(failure, FAILURE_NOT_FOUND,
 				   "find its name with `docker compose ls` on the server, and "
 				   "write it as `name` into the Compose file",
-				   "cannot take over Compose project %s: no upgraded machine "
+				   "cannot take over Compose project %s: no machine "
 				   "has its containers or volumes",
 				   project->manifest->ns);
 	remark(project,

@@ -8,7 +8,6 @@ void takeover_clear(struct project_takeover *takeover)
 {
 	takeover_free(takeover->found);
 	strv_free(takeover->unsearched);
-	strv_free(takeover->older);
 	strv_free(takeover->remarks);
 	strv_free(takeover->details);
 	pairs_free(&takeover->digests);
@@ -16,15 +15,6 @@ void takeover_clear(struct project_takeover *takeover)
 }
 
 /* --- the search */
-
-/* The request passes the session's machine, which therefore needs the feature too. */
-static bool can_search(const struct ployzctl *ctl, const struct keyring *keyring,
-		       const char *machine)
-{
-	return support_has(keyring_features(keyring, machine), FEATURE_CONTINUITY) &&
-	       support_has(keyring_features(keyring, ctl->local ?: ctl->machine),
-			   FEATURE_CONTINUITY);
-}
 
 int takeover_search(struct project *project)
 {
@@ -40,36 +30,21 @@ int takeover_search(struct project *project)
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
-		if (!can_search(ctl, &keyring, i->key))
-			strv_push(&project->takeover.older, xstrdup(i->key));
-		else
-			answers_ask(ctl, &answers, SUBJECT_AGENT_PROJECT, i->key, &request,
-				    REQUEST_USEC);
+		answers_ask(ctl, &answers, SUBJECT_AGENT_PROJECT, i->key, &request, REQUEST_USEC);
 	if (await_answers(ctl, &answers) < 0)
 		return await_report(ctl, NULL);
 	if (takeover_decide_machine(&project->takeover, &answers, &failure) < 0)
 		return session_report(&failure);
-	return project->takeover.found
-		       ? features_require(ctl, FEATURE_CONTINUITY, "deploy --take-over")
-		       : 0;
+	return 0;
 }
 
 static void warn_of_machines(const struct project_takeover *takeover)
 {
-	_cleanup_free_ char *older = takeover->older ? machines_phrase(takeover->older) : NULL;
-
 	for (char **machine = takeover->unsearched; machine && *machine; machine++)
 		terminal_line(stderr,
 			      "warning: cannot check whether Compose has data of this project on "
 			      "machine %s: its agentd or its engine does not answer",
 			      *machine);
-	if (older)
-		terminal_line(
-			stderr,
-			"warning: cannot check whether Compose has data of this project on "
-			"%s: the cluster is not fully upgraded; to take such data over, first "
-			"upgrade all machines",
-			older);
 }
 
 static void print_remarks(struct project *project)

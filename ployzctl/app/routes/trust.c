@@ -156,24 +156,6 @@ static int take_headers(struct route_trust *trust, const struct route_trust *old
 	return 0;
 }
 
-/* Sets *ret_limits to whether all machines can limit the headers. */
-static int check_features(struct ployzctl *ctl, bool has_headers, bool *ret_limits)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = 0;
-
-	*ret_limits =
-		features_check(ctl, FEATURE_VALUES, "limit the believed headers", &failure) == 0;
-	if (*ret_limits)
-		return 0;
-	if (has_headers || failure.code != FAILURE_REFUSED)
-		return await_report(ctl, &failure);
-	code = features_require(ctl, FEATURE_EDGE, "route trust");
-	if (!code)
-		terminal_line(stderr, "warning: %s", failure.message);
-	return code;
-}
-
 /* Completes `trust`. Returns 0, or an exit code after printing an error. */
 static int check(struct ployzctl *ctl, struct route_trust *trust, bool has_headers)
 {
@@ -181,11 +163,8 @@ static int check(struct ployzctl *ctl, struct route_trust *trust, bool has_heade
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_free_ char *question = NULL, *what = NULL;
 	const char *loss = NULL;
-	bool limits = false;
-	int code = check_features(ctl, has_headers, &limits);
+	int code = 0;
 
-	if (code)
-		return code;
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (char **network = trust->networks; !code && *network; network++)
@@ -196,8 +175,7 @@ static int check(struct ployzctl *ctl, struct route_trust *trust, bool has_heade
 	if (code)
 		return code;
 	loss = dropped(snapshot->trust, trust);
-	if (limits)
-		trust_limit_new(trust, snapshot->trust);
+	trust_limit_new(trust, snapshot->trust);
 	if (!loss)
 		return 0;
 	question = xasprintf("This replaces the whole setting, and drops %s. Continue?", loss);

@@ -112,9 +112,9 @@ static int take_targets(const struct verb *verb, char *const *words,
 	return 0;
 }
 
-/* Returns a valid value of the option in a spelling that every release reads. One that has such a
- * spelling keeps it, so that adding an existing schedule again changes nothing. */
-static char *portable_value(const struct config_row *row, const char *value)
+/* Returns a valid value of the option in the spelling that the stored schedules have, so that
+ * adding one of them again changes nothing. */
+static char *stored_value(const struct config_row *row, const char *value)
 {
 	/* --at has always accepted whole days. */
 	const bool age = streq(row->key, "at") && value[strspn(value, "0123456789")] != 'd';
@@ -128,16 +128,16 @@ static char *portable_value(const struct config_row *row, const char *value)
 	return xstrdup(value);
 }
 
-/* Returns the command with whole targets and with options that every release reads, because the
- * machine that runs it may have an older ployzctl. A command for a container stays as it is. */
-static char **portable_command(const struct verb *verb, const struct command *command)
+/* Returns the command with whole targets and with the options as they are stored. A command for a
+ * container stays as it is. */
+static char **stored_command(const struct verb *verb, const struct command *command)
 {
 	char **line = strv_split(verb->name, " ");
 	size_t arguments = 0, plain = 0;
 	bool options = true;
 
 	for (char **word = command->argv + 1; *word; word++) {
-		_cleanup_free_ char *portable = NULL;
+		_cleanup_free_ char *stored = NULL;
 		const char *value = NULL;
 		const struct config_row *row = arguments_option(verb->options, *word, &value);
 
@@ -154,13 +154,11 @@ static char **portable_command(const struct verb *verb, const struct command *co
 			strv_push(&line, xstrdup(*word));
 			value = *++word;
 		}
-		portable = row && value ? portable_value(row, value) : NULL;
+		stored = row && value ? stored_value(row, value) : NULL;
 		if (row && streq(row->key, "yes"))
-			strv_push(&line,
-				  portable ? xasprintf("--yes=%s", portable) : xstrdup("--yes"));
-		else if (portable)
-			strv_push(&line,
-				  xasprintf("%.*s%s", (int)(value - *word), *word, portable));
+			strv_push(&line, stored ? xasprintf("--yes=%s", stored) : xstrdup("--yes"));
+		else if (stored)
+			strv_push(&line, xasprintf("%.*s%s", (int)(value - *word), *word, stored));
 		else
 			strv_push(&line, xstrdup(*word));
 	}
@@ -209,11 +207,10 @@ int schedulable_parse(struct ployzctl *ctl, struct schedule_record *schedule,
 	if (code)
 		return code;
 	typed = schedule->command;
-	schedule->command = portable_command(trial.verb, &command);
+	schedule->command = stored_command(trial.verb, &command);
+	ctl->novelty = ctl->novelty ?: trial.novelty; /* any member may run the command */
 	on = arguments_value(&command, "on");
 	ret->machine = on ? xstrdup(*on) : NULL;
-	ret->has_rate = arguments_value(&command, "rate");
-	ret->with_entrypoint = arguments_value(&command, "with-entrypoint");
 	return take_targets(trial.verb, command.words, schedule, &ret->targets);
 }
 
@@ -302,14 +299,6 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		strv_push_unique(&schedule->namespaces, xstrdup(EVERY_NAMESPACE));
 		strv_push_unique(&schedule->namespaces, xstrdup(SYSTEM_NAMESPACE));
 	}
-	if (schedule->on_outage)
-		code = features_require(ctl, FEATURE_FAILOVER, "schedule add --on-outage");
-	else if (!names->targets && streq(row->verb, "volume standby"))
-		code = features_require(ctl, FEATURE_FAILOVER, "volume standby --all");
-	else if (names->with_entrypoint)
-		code = features_require(ctl, FEATURE_CONTINUITY, "run --with-entrypoint");
-	if (code)
-		return code;
 	if (!names->targets)
 		return schedule->cluster ? 0 : take_own_scopes(ctl, schedule);
 	subject = subject_make(SUBJECT_NAMESPACE, schedule->namespaces[0], NULL);
@@ -321,7 +310,5 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		code = check_counts(ctl, head, names->targets);
 	if (!code && names->machine)
 		code = check_machine(ctl, names->machine);
-	if (!code && names->has_rate)
-		code = features_require(ctl, FEATURE_REGIONS, "volume standby --rate");
 	return code;
 }

@@ -17,7 +17,6 @@ int schedulable_admit(const struct ployzctl *ctl);
 struct schedulable_names {
 	char **targets;
 	char *machine; /* of --on, or NULL */
-	bool has_rate, with_entrypoint;
 };
 void schedulable_names_clear(struct schedulable_names *names);
 /* Checks schedule->command by itself, rewrites values that older releases refuse, and sets the

@@ -57,17 +57,6 @@ int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *
 	return read_head(ctl, replica, failure) ?: check_slots(replica, failure);
 }
 
-/* The versions are compared only after a failure, because that asks every machine. */
-static void explain_version(struct ployzctl *ctl, struct failure *failure)
-{
-	_cleanup_(failure_clear) struct failure older = FAILURE_INIT;
-	_cleanup_free_ char *action = xasprintf("run `%s`", ctl->verb->name);
-
-	if ((failure_is_no_answer(failure) || failure->code == FAILURE_INVALID) &&
-	    features_check(ctl, FEATURE_DAILY, action, &older) < 0 && older.code == FAILURE_REFUSED)
-		failure_move(failure, &older);
-}
-
 int replica_open_on(struct ployzctl *ctl, const char *machine, enum subject_id subject,
 		    const void *request, bool *ret_directory, struct failure *failure)
 {
@@ -107,7 +96,6 @@ int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id 
 		if (!failure_is_no_answer(failure) && failure->code != FAILURE_NOT_READY)
 			break;
 	}
-	explain_version(ctl, failure);
 	return r;
 }
 

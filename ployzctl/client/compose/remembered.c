@@ -1,4 +1,4 @@
-/* Keeps facts of one translation for the next, in the derived key `remembered` of a service. */
+/* Keeps facts of one translation for the next, in the key `remembered` of a service. */
 #include "ployzctl/client/compose/compose.h"
 
 #define TOPIC_FORMAT "format"

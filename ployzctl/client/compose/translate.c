@@ -3,7 +3,6 @@
 #include "ployzctl/client/compose/ports.h"
 #include "ployzctl/client/compose/keeping.h"
 
-#include "lib/model/manifest/derived.h"
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/compose/remark.h"
 
@@ -354,33 +353,6 @@ void translate_project(struct compose *c)
 	node_prune(c->manifest);
 }
 
-/* Whether `x-ployz` has the key, or the list that contains it. */
-static bool is_written(const struct node *service, const char *path)
-{
-	_cleanup_(strv_freep) char **keys = strv_split(path, ".");
-	const struct node *node = compose_at(service, COMPOSE_OWN);
-
-	for (char **key = keys; *key && node && node->type == NODE_MAP; key++)
-		node = node_get(node, *key);
-	return node;
-}
-
-static void mark_derived(struct compose *c, struct manifest *manifest)
-{
-	_cleanup_json_ json_t *values = NULL;
-	size_t count = 0;
-
-	strv_free(steal(manifest->derived));
-	NODE_EACH (from, node_get(c->project, "services"))
-		for (const struct derivable_key *key = derivable_keys; key->path; key++)
-			if (!is_written(from, key->path))
-				strv_add(&manifest->derived, &count,
-					 xasprintf("%s.%s", compose_name(c, from->key), key->path));
-	/* Keeps the names of the keys that are set. */
-	values = derived_values(manifest);
-	derived_apply(manifest, values);
-}
-
 struct manifest *translate_finish(struct compose *c)
 {
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
@@ -394,6 +366,5 @@ struct manifest *translate_finish(struct compose *c)
 		map_put(&c->errors, *error, c);
 	if (c->errors.count)
 		return NULL;
-	mark_derived(c, manifest);
 	return steal(manifest);
 }

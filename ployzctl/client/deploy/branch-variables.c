@@ -10,7 +10,7 @@ int branch_variables_read(struct ployzctl *ctl, const struct head *head, struct 
 	const int64_t wanted = head->n_services ? head->revision : REVISION_BEFORE;
 	int r = 0;
 
-	if (head->n_services && !strv_contains(head->features, feature_name(FEATURE_SHIP)))
+	if (head->n_services && !head->lineage)
 		return 0;
 	r = revisions_read(ctl, head->ns, &wanted, 1, &revisions, &failure);
 	if (r < 0 && r != -ENOENT)

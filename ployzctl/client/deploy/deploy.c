@@ -101,11 +101,6 @@ int deploy_task_plan(struct deploy_task *task)
 	};
 
 	plan_free(steal(task->plan));
-	if (task->lineage && lineage_needs_previews(task->lineage) &&
-	    features_check(ctl, FEATURE_PREVIEWS,
-			   "make a branch with --internal, --auth, --tls or --expire",
-			   &failure) < 0)
-		return await_report(ctl, &failure);
 	if (task->digests)
 		request.digests = *task->digests;
 	if (task->references)

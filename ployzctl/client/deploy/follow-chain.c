@@ -231,8 +231,7 @@ int follow_submit(struct ployzctl *ctl, const struct follow_options *options,
 	request = *options->request;
 	request.max_pause = ctl->options.max_pause;
 	limited.request = &request;
-	return features_require(ctl, FEATURE_PAUSES, "--max-pause")
-		       ?: await_chain(ctl, &limited, ret_record);
+	return await_chain(ctl, &limited, ret_record);
 }
 
 int follow_attach(struct ployzctl *ctl, const struct follow_options *options,

@@ -63,7 +63,7 @@ int plan_request(struct ployzctl *ctl, const struct plan_request *request, struc
 		 struct failure *failure)
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
-	int r = features_check_manifest(ctl, request->manifest, failure);
+	int r = novelty_check_manifest(ctl, request->manifest, failure);
 
 	if (r < 0)
 		return r;

@@ -121,8 +121,7 @@ static void ask_plan(struct survey *survey, const char *ns)
 
 static bool has_spares(const struct workload *workload)
 {
-	return workload->n_responses >= SPARE_HOLDERS && !workload->snapshot->mirror &&
-	       snapshot_all_have(workload->snapshot, FEATURE_RECOVERY);
+	return workload->n_responses >= SPARE_HOLDERS && !workload->snapshot->mirror;
 }
 
 /* Returns 0 or -EINTR. */
@@ -284,7 +283,6 @@ void spares_replace(struct ployzctl *ctl)
 	workload.snapshot = snapshot;
 	machines = snapshot_machines(snapshot);
 	workload_assume(&workload, machines);
-	if (snapshot_all_have(workload.snapshot, FEATURE_RECOVERY) &&
-	    workload_read_manifests(&workload) == 0)
+	if (workload_read_manifests(&workload) == 0)
 		spares_make(&workload, &copied);
 }

@@ -132,7 +132,6 @@ static void add_removable(const struct status *status, const char *machine, cons
 	const struct remedies remedies = readiness_remedies(&status->workload, machine);
 	_cleanup_free_ char *volumes = NULL, *offers = remedies.data;
 	const char *lead = offers ? "; for its other instances," : "if it is dead,";
-	const bool has_failover = snapshot_all_have(status->snapshot, FEATURE_FAILOVER);
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		volume_loss_add(&loss, status->snapshot->heads[i].head, machine);
@@ -140,20 +139,14 @@ static void add_removable(const struct status *status, const char *machine, cons
 	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
 	if (offers)
 		strbuf_printf(&steps, "if it is dead, %s", offers);
-	if (has_failover && (remedies.heal || remedies.drain)) {
+	if (remedies.has_instances) {
 		if (!remedies.has_failover)
 			strbuf_printf(&steps, "%s run `ployzctl failover %s`", lead, machine);
-	} else if (remedies.heal) {
-		strbuf_printf(&steps, "%s run `ployzctl heal --unreachable-for 0s`", lead);
-	} else if (remedies.drain) {
-		strbuf_printf(&steps, "%s run `ployzctl machine drain %s`", lead, machine);
 	} else if (!offers) {
 		strbuf_printf(&steps,
 			      "if it does not return, run `ployzctl machine rm --force %s`%s",
 			      machine, volumes ? ", which gives up that data" : "");
 	}
-	if (!has_failover && snapshot_all_have(status->snapshot, FEATURE_RECOVERY))
-		strbuf_printf(&steps, "; `ployzctl risk %s` plans the whole recovery", machine);
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
 		    next_step_new("%s", steps.text), "machine %s does not answer%s%s%s", machine,
 		    detail, volumes ? ", and it holds " : "", volumes ? volumes : "");
@@ -185,7 +178,7 @@ static char *recovery_of(const struct status *status)
 		if (status_is_unreachable(status, *machine) &&
 		    !status_reaches(status, status->ctl->local, *machine))
 			strbuf_printf(&lost, " %s", *machine);
-	if (lost.size && snapshot_all_have(status->snapshot, FEATURE_FAILOVER))
+	if (lost.size)
 		return xasprintf("failover%s", lost.text);
 	return xstrdup("recover");
 }

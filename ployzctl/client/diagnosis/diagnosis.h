@@ -307,8 +307,6 @@ char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t
 /* --- gather-risk.c */
 
 struct risk_request;
-/* Takes NULL. The bus of an older machine refuses the request. */
-bool risk_is_served(const json_t *placerd_status);
 /* Completes the request with the quorum and the backups, and asks placerd. The caller owns *ret.
  * Returns like await_answer(). */
 int risk_gather(struct ployzctl *ctl, const struct risk_request *request, struct risk **ret,

@@ -2,11 +2,6 @@
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
-bool risk_is_served(const json_t *placerd_status)
-{
-	return support_status_has(placerd_status, FEATURE_RECOVERY);
-}
-
 static int read_stores(struct ployzctl *ctl, struct risk_request *request, struct failure *failure)
 {
 	_cleanup_json_ json_t *status = NULL;
@@ -23,7 +18,6 @@ static int read_stores(struct ployzctl *ctl, struct risk_request *request, struc
 			ctl->local);
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		strv_push(&request->stores, xstrdup(quorum->seats[i].machine));
-	request->failover |= support_status_has(status, FEATURE_FAILOVER);
 	return 0;
 }
 
@@ -82,18 +76,17 @@ static char **absent_machines(const struct status *status)
 	return machines;
 }
 
-/* Whether placerd can be asked. Reports no obstacle, because each has its own problem or is an
- * upgrade in progress. */
+/* Whether placerd can be asked. Reports no obstacle, because each has its own problem. */
 static bool can_ask(const struct status *status)
 {
 	if (status->snapshot->mirror || status->keyring_error || status->lacks_key ||
-	    status->leaderless || !snapshot_none_lacks(status->snapshot, FEATURE_RECOVERY))
+	    status->leaderless)
 		return false;
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
 
 		if (streq(o->machine, status->ctl->machine) && streq(o->daemon, "placerd"))
-			return risk_is_served(o->answer);
+			return o->answer;
 	}
 	return false;
 }

@@ -55,18 +55,12 @@ static bool has_tls(const struct snapshot *snapshot)
 	return false;
 }
 
-/* Asks each daemon for its status. Leaves out certd or timerd if a member is too old to have that
- * daemon, because the store of such a member passes on no request to that daemon on other machines
- * either. */
 static void ask_daemons(struct status *status, char *const *machines, struct answers *answers)
 {
 	static const char *const daemons[] = { DAEMON_NAMES, "certd", "timerd" };
-	const size_t count = ARRAY_SIZE(daemons) -
-			     !snapshot_none_lacks(status->snapshot, FEATURE_TLS) -
-			     !snapshot_none_lacks(status->snapshot, FEATURE_SCHEDULES);
 
 	for (; *machines; machines++)
-		for (size_t i = 0; i < count; i++) {
+		for (size_t i = 0; i < ARRAY_SIZE(daemons); i++) {
 			*array_add(status->observed, status->n_observed) =
 				(struct observed){ .machine = xstrdup(*machines),
 						   .daemon = xstrdup(daemons[i]) };
@@ -141,8 +135,7 @@ static void ask_all(struct status *status, struct requests *requests)
 	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes, usec);
 }
 
-/* Asks for the index of the deploy records only after the local leased has offered the index,
- * because the bus of an older machine refuses the subject. */
+/* Asks for the index of the deploy records once the local leased has answered. */
 static void ask_index(const struct status *status, struct requests *requests)
 {
 	const struct record_index_request request = { .history = status->extent == EXTENT_HISTORY,
@@ -154,8 +147,8 @@ static void ask_index(const struct status *status, struct requests *requests)
 	for (size_t i = 0; i < requests->daemons.count; i++) {
 		const struct machine_answer *answer = &requests->daemons.items[i];
 
-		if (streq(answer->machine, status->ctl->local) &&
-		    json_is_true(json_object_get(answer->status, "indexes_records")))
+		if (streq(answer->machine, status->ctl->local) && streq(answer->daemon, "leased") &&
+		    answer->status)
 			answers_ask(status->ctl, &requests->index, SUBJECT_RECORD_INDEX,
 				    answer->machine, &request, INDEX_USEC);
 	}
@@ -209,15 +202,13 @@ static void take_status(const struct status *status, struct observed *observed,
 			status_last_error(status->ctl, observed->daemon, status->asked_usec);
 }
 
-/* Whether the machine's agentd can test the firewall. An agentd that lists no features is too
- * old. */
-static bool has_trials(const struct status *status, const char *machine)
+static bool agentd_answers(const struct status *status, const char *machine)
 {
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
 
 		if (streq(o->machine, machine) && streq(o->daemon, "agentd"))
-			return json_object_get(o->answer, "features");
+			return o->answer;
 	}
 	return false;
 }
@@ -238,7 +229,7 @@ static void take_trial(struct status *status, const struct machine_answer *answe
 	const struct firewall_report *report = answer->value;
 	const char *machine = answer->machine;
 
-	if (answer->failure.code == FAILURE_TIMEOUT && has_trials(status, machine)) {
+	if (answer->failure.code == FAILURE_TIMEOUT && agentd_answers(status, machine)) {
 		problem_add(
 			&status->firewalls, PROBLEM_FIREWALL_UNTESTED, OBJECT_OF(machine, "agentd"),
 			next_step_new("run `ployzctl doctor` again"),
@@ -397,9 +388,7 @@ static bool read_meanwhile(struct status *status)
 	read_schedules(status, true);
 	/* Reads the record of the backups even without the off-site settings, because an unfinished
 	 * restore may not have stored the settings yet. */
-	if (status_offsite_settings(status) ||
-	    snapshot_none_lacks(status->snapshot, FEATURE_RECOVERY))
-		read_offsite(status);
+	read_offsite(status);
 	return true;
 }
 

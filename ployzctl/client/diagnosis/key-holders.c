@@ -1,5 +1,4 @@
 /* Finds the operator keys and the secrets that depend on too few machines (pure). */
-#include "lib/model/rules/support.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define NAMED_MAX 3 /* secrets that one problem lists by name */
@@ -18,14 +17,12 @@ static char *machines_text(char *const *machines)
 struct coverage {
 	char **holders;
 	char **candidates; /* they can be granted these scopes */
-	char **unknown;	   /* they do not publish their operator */
 };
 
 static void coverage_clear(struct coverage *coverage)
 {
 	strv_free(coverage->holders);
 	strv_free(coverage->candidates);
-	strv_free(coverage->unknown);
 }
 
 static void find_coverage(const struct keyring *keyring, const struct operator_record *record,
@@ -33,7 +30,6 @@ static void find_coverage(const struct keyring *keyring, const struct operator_r
 {
 	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));) {
 		const struct operator_record *own = keyring_operator_on(keyring, i->key);
-		const struct machine_facts *facts = map_get(&keyring->facts, i->key);
 		_cleanup_(operator_record_freep) struct operator_record *grant =
 			keyring_grant(keyring, i->key, record, NULL);
 
@@ -41,8 +37,6 @@ static void find_coverage(const struct keyring *keyring, const struct operator_r
 			strv_push(&ret->holders, xstrdup(i->key));
 		else if (grant)
 			strv_push(&ret->candidates, xstrdup(i->key));
-		else if (!facts || !facts->operator_)
-			strv_push(&ret->unknown, xstrdup(i->key));
 	}
 }
 
@@ -55,19 +49,15 @@ static char *next_step(const struct coverage *coverage)
 		return xasprintf("on machine %s, run `ployzctl operator grant %s`",
 				 coverage->holders[0], machines);
 	}
-	if (!coverage->unknown)
-		return xstrdup(
-			"on another machine, remove the lines `operator` and `signing-key` "
-			"from operator.conf, restart ployz.target, and run `ployzctl doctor`");
-	machines = machines_text(coverage->unknown);
-	return xasprintf("upgrade Ployz on %s, and run `ployzctl doctor`", machines);
+	return xstrdup("on another machine, remove the lines `operator` and `signing-key` "
+		       "from operator.conf, restart ployz.target, and run `ployzctl doctor`");
 }
 
 /* Returns true if it has added a problem. */
 static bool check_operator(const struct keyring *keyring, const struct operator_record *record,
 			   size_t losses, struct problem_list *list)
 {
-	_cleanup_(coverage_clear) struct coverage coverage = { NULL, NULL, NULL };
+	_cleanup_(coverage_clear) struct coverage coverage = { NULL, NULL };
 	_cleanup_free_ char *holders = NULL;
 	_cleanup_free_ char *next = NULL;
 
@@ -84,29 +74,6 @@ static bool check_operator(const struct keyring *keyring, const struct operator_
 	return true;
 }
 
-/* Reports the key that `init` generated if no machine is known to have its scopes. That key is on
- * one machine, but older versions do not publish which. */
-static void check_unpublished(const struct keyring *keyring, struct problem_list *list)
-{
-	for (struct map_item *i = NULL; (i = map_next(&keyring->operators, i));) {
-		const struct operator_record *record = i->value;
-		_cleanup_(coverage_clear) struct coverage coverage = { NULL, NULL, NULL };
-		_cleanup_free_ char *machines = NULL;
-
-		if (!record->key || record->operator_)
-			continue;
-		find_coverage(keyring, record, &coverage);
-		if (coverage.holders || !coverage.unknown)
-			continue;
-		machines = machines_text(coverage.unknown);
-		problem_add(
-			list, PROBLEM_OPERATOR_KEY_SCARCE, OBJECT_OF(record->name),
-			next_step_new("upgrade Ployz on %s, and run `ployzctl doctor`", machines),
-			"the cluster may depend on one machine's operator key: no machine reports "
-			"that it has one");
-	}
-}
-
 static void check_operators(const struct keyring *keyring, size_t losses, struct problem_list *list)
 {
 	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));) {
@@ -115,7 +82,6 @@ static void check_operators(const struct keyring *keyring, size_t losses, struct
 		if (record && record->cluster && check_operator(keyring, record, losses, list))
 			return;
 	}
-	check_unpublished(keyring, list);
 }
 
 /* --- secrets */
@@ -157,29 +123,12 @@ static char *where_to_run(const struct keyring *keyring, const char *fallback)
 			  : xasprintf("on machine %s, ", machine ? machine : fallback);
 }
 
-/* Returns the step that must precede `secret seal`, or an empty string. The caller owns it. */
-static char *upgrade_first(const struct keyring *keyring)
-{
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	pairs_add(&needs, feature_name(FEATURE_SECRET_SEAL), "it");
-	/* Treats every member as answering, because another problem reports a silent machine. */
-	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
-		support_add(&support, i->key, keyring_features(keyring, i->key), true);
-	if (support_check(&support, &needs, &failure) == 0)
-		return xstrdup("");
-	return xasprintf("%s; then ", failure.hint);
-}
-
 static void check_secrets(const struct keyring *keyring, size_t losses, struct problem_list *list)
 {
 	_cleanup_(strv_freep) char **holders = NULL;
 	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
 	_cleanup_free_ char *machines = NULL;
 	_cleanup_free_ char *where = NULL;
-	_cleanup_free_ char *upgrade = NULL;
 	size_t count = 0;
 
 	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));) {
@@ -195,9 +144,8 @@ static void check_secrets(const struct keyring *keyring, size_t losses, struct p
 		strbuf_printf(&names, " and %zu more", count - NAMED_MAX);
 	machines = machines_text(holders);
 	where = where_to_run(keyring, holders[0]);
-	upgrade = upgrade_first(keyring);
 	problem_add(list, PROBLEM_SECRETS_SCARCE, NULL,
-		    next_step_new("%s%srun `ployzctl secret seal`", upgrade, where),
+		    next_step_new("%srun `ployzctl secret seal`", where),
 		    "only %s can decrypt secret%s %s", machines, count == 1 ? "" : "s", names.text);
 }
 

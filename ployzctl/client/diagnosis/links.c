@@ -29,16 +29,12 @@ static json_int_t count_in(const json_t *mesh, const char *key)
 	return json_integer_value(json_object_get(mesh, key));
 }
 
-/* Whether the meshd with this status reaches the machine. An older meshd reports only counts, so
- * the result is then true only if that meshd reaches all machines. */
+/* Whether the meshd with this status reaches the machine. */
 static bool reaches(const json_t *mesh, const char *machine)
 {
 	const json_t *unreachable = json_object_get(mesh, "unreachable");
 
-	if (unreachable)
-		return !json_object_get(unreachable, machine);
-	return count_in(mesh, "machines") > 0 &&
-	       count_in(mesh, "reachable") == count_in(mesh, "machines");
+	return unreachable && !json_object_get(unreachable, machine);
 }
 
 bool status_reaches(const struct status *status, const char *from, const char *to)
@@ -312,30 +308,6 @@ bool status_stores_are_apart(const struct status *status)
 	return false;
 }
 
-/* Reports the broken links of older meshds, which only count the machines that they reach.
- * Subtracts the machines that do not answer, because other problems report those machines. */
-static void add_older_problems(const struct status *status, struct problem_list *problems)
-{
-	json_int_t unreachable = 0;
-
-	for (size_t i = 0; i < status->n_observed; i++)
-		unreachable += streq(status->observed[i].daemon, "meshd") &&
-			       status_is_unreachable(status, status->observed[i].machine);
-	for (size_t i = 0; i < status->n_observed; i++) {
-		const struct observed *o = &status->observed[i];
-		const json_t *mesh = json_object_get(o->answer, "mesh");
-		const json_int_t all = count_in(mesh, "machines");
-
-		if (!json_object_get(mesh, "unreachable") &&
-		    count_in(mesh, "reachable") < all - unreachable)
-			problem_add(problems, PROBLEM_LINKS_DOWN, OBJECT_OF(o->machine),
-				    next_step_new("run `ployzctl machine rtt %s`", o->machine),
-				    "machine %s can reach only %lld of %lld other machines",
-				    o->machine, (long long)count_in(mesh, "reachable"),
-				    (long long)all);
-	}
-}
-
 void status_link_problems(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(links_clear) struct links links = { .status = status };
@@ -343,7 +315,6 @@ void status_link_problems(const struct status *status, struct problem_list *prob
 	links_find(&links);
 	for (size_t i = 0; i < links.n_ends; i++)
 		add_problem(&links, &links.ends[i], problems);
-	add_older_problems(status, problems);
 }
 
 /* --- paths that drop large packets, whose reports become one problem */

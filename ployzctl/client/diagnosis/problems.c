@@ -4,7 +4,6 @@
 #include "lib/model/gateway/trust.h"
 #include "lib/model/recovery/risk.h"
 #include "lib/model/rules/ancestry.h"
-#include "lib/model/rules/support.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/workload/pacing.h"
 #include "ployzctl/client/secrets/secrets.h"
@@ -120,38 +119,7 @@ static void protection_problems(const struct status *status, struct problem_list
 			    status->protection_error);
 }
 
-/* --- features */
-
-/* Reports a machine that lacks a feature which is in use, as can happen after a downgrade. */
-static void feature_problems(const struct status *status, struct problem_list *problems)
-{
-	const struct snapshot *snapshot = status->snapshot;
-	_cleanup_(support_clear) struct support support = { NULL, 0 };
-	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	if (snapshot->trust && strv_count(snapshot->trust->networks))
-		pairs_add(&needs, feature_name(FEATURE_EDGE), TRUST_USER);
-	for (size_t i = 0; i < snapshot->n_heads; i++) {
-		const struct head *head = snapshot->heads[i].head;
-		_cleanup_free_ char *user = xasprintf("namespace %s", head->ns);
-
-		for (char **name = head->features; name && *name; name++)
-			if (!pairs_get(&needs, *name))
-				pairs_add(&needs, *name, user);
-	}
-	for (size_t i = 0; needs.count && i < status->n_observed; i++) {
-		const struct observed *o = &status->observed[i];
-		const struct member *member = snapshot_member(snapshot, o->machine);
-		const struct machine_facts *facts = snapshot_machine_facts(snapshot, o->machine);
-
-		if (member && member_takes_part(member))
-			support_add_status(&support, o->machine, o->answer,
-					   facts ? facts->features : NULL);
-	}
-	if (support_check(&support, &needs, &failure) < 0)
-		problem_add_failure(problems, PROBLEM_FEATURE_MISSING, NULL, &failure);
-}
+/* --- all problems */
 
 struct problem_list *status_problems(const struct status *status)
 {
@@ -164,7 +132,6 @@ struct problem_list *status_problems(const struct status *status)
 	status_daemon_problems(status, problems);
 	status_link_problems(status, problems);
 	status_nats_problems(status, problems);
-	feature_problems(status, problems);
 	key_holders_problems(&status->keyring, problems);
 	status_route_problems(status, problems);
 	status_tls_problems(status, problems);

@@ -176,12 +176,7 @@ void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 	hosts_warn_in(snapshot, machines,
 		      "before you remove the machine, change the DNS records, and wait for "
 		      "their TTL");
-	for (char *const *machine = machines; *machine; machine++) {
-		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
-
-		if (facts && support_has(facts->features, FEATURE_EDGE))
-			strv_push(&c.waiting, xstrdup(*machine));
-	}
+	c.waiting = strv_copy(machines);
 	if (c.waiting)
 		poll_gateways(&c, ANSWER_USEC);
 	for (char **lack = c.lacks; lack && *lack; lack++)

@@ -27,18 +27,9 @@ static struct failures_gateway *gateway_of(struct failures *failures, const char
 	return gateway;
 }
 
-static void explain(struct failures_gateway *gateway, const struct snapshot *snapshot,
-		    const struct failure *failure)
+static void explain(struct failures_gateway *gateway, const struct failure *failure)
 {
-	const struct machine_facts *facts = snapshot_machine_facts(snapshot, gateway->machine);
-
-	gateway->too_old = facts && !support_has(facts->features, FEATURE_TRAFFIC);
-	if (gateway->too_old)
-		failure_set(&gateway->failure, FAILURE_NOT_READY, "upgrade Ployz on that machine",
-			    "cannot read the failed requests of machine %s: its version does not "
-			    "record them",
-			    gateway->machine);
-	else if (failure_is_no_answer(failure))
+	if (failure_is_no_answer(failure))
 		failure_set(
 			&gateway->failure, (enum failure_code)failure->code, NEXT_STATUS,
 			"cannot read the failed requests of machine %s: its routed does not answer",
@@ -47,18 +38,16 @@ static void explain(struct failures_gateway *gateway, const struct snapshot *sna
 		failure_copy(&gateway->failure, failure);
 }
 
-static void take_answer(struct failures *failures, const struct snapshot *snapshot,
-			const struct machine_answer *answer)
+static void take_answer(struct failures *failures, const struct machine_answer *answer)
 {
 	struct failures_gateway *gateway = gateway_of(failures, answer->machine);
 	const struct failed_requests *record = answer->value;
 
 	failure_clear(&gateway->failure);
 	if (!record) {
-		explain(gateway, snapshot, &answer->failure);
+		explain(gateway, &answer->failure);
 		return;
 	}
-	gateway->too_old = false;
 	gateway->since_usec = record->since_usec;
 	gateway->dropped = record->dropped;
 	for (size_t i = 0; i < record->n_requests; i++) {
@@ -96,7 +85,7 @@ int failures_gather(struct ployzctl *ctl, const struct snapshot *snapshot, const
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < failures->answers.count; i++)
-		take_answer(failures, snapshot, &failures->answers.items[i]);
+		take_answer(failures, &failures->answers.items[i]);
 	if (failures->items)
 		qsort(failures->items, failures->count, sizeof(*failures->items), by_time);
 	return 0;

@@ -7,9 +7,8 @@
 
 struct failures_gateway {
 	char *machine;
-	/* Why it has given no record, with a next step: it is silent, is too old or has refused. */
+	/* Why it has given no record, with a next step: it is silent, or has refused. */
 	struct failure failure;
-	bool too_old;
 	int64_t since_usec, dropped; /* see struct failed_requests */
 	int64_t last_usec;	     /* of the newest request that it has given */
 };

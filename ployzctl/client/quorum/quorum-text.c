@@ -321,30 +321,6 @@ const struct probed_machine **upgrade_order(const struct quorum_plan *plan)
 	return order;
 }
 
-/* Prints a line for each feature of ployzctl or of a machine that another machine lacks. */
-static void print_features(FILE *to, const struct probed_machine *const *order)
-{
-	_cleanup_(strv_freep) char **known = strv_copy(features_supported);
-
-	for (size_t i = 0; order[i]; i++)
-		for (char **name = order[i]->probe ? order[i]->probe->features : NULL;
-		     name && *name; name++)
-			if (name_valid(*name))
-				strv_push_unique(&known, xstrdup(*name));
-	for (char **name = known; *name; name++) {
-		_cleanup_(strv_freep) char **machines = NULL;
-		_cleanup_free_ char *list = NULL;
-
-		for (size_t i = 0; order[i]; i++)
-			if (order[i]->probe && !strv_contains(order[i]->probe->features, *name))
-				strv_push(&machines, xstrdup(order[i]->name ? order[i]->name
-									    : order[i]->machine));
-		list = strv_join(machines, ", ");
-		if (machines)
-			terminal_line(to, "feature %s is missing on %s", *name, list);
-	}
-}
-
 void upgrade_table(FILE *to, const struct quorum_plan *plan)
 {
 	static const char *const heading[] = { "MACHINE",	   "PLOYZ", "NATS", "STORE",
@@ -362,5 +338,4 @@ void upgrade_table(FILE *to, const struct quorum_plan *plan)
 			  view->probe ? view->probe->nats_version : NULL, role, note);
 	}
 	table_write(to, &table);
-	print_features(to, order);
 }

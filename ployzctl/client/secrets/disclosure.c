@@ -127,15 +127,12 @@ char **disclosure_machines(const struct ployzctl *ctl, const struct secret_versi
 	return machines;
 }
 
-/* An older leased would refuse the request. */
 void disclosure_inherit(struct ployzctl *ctl, const struct secret_version *original,
 			char ***known_to)
 {
 	_cleanup_(strv_freep) char **machines = disclosure_machines(ctl, original);
 
-	if (!machines || !features_here(ctl, "leased", FEATURE_REVOCATION))
-		return;
-	for (char **machine = machines; *machine; machine++) {
+	for (char **machine = machines; machine && *machine; machine++) {
 		_cleanup_(strv_freep) char **parts = disclosure_parts(original, *machine);
 
 		if (strv_contains(*known_to, *machine))

@@ -91,13 +91,6 @@ static struct plaintext *ask_agent(struct secret_reader *reader, struct secret_s
 
 	if (failure_is_set(&reader->failure))
 		return NULL;
-	if (!reader->private_key && !features_here(reader->ctl, "agentd", FEATURE_VALUES)) {
-		failure_set(
-			&reader->failure, FAILURE_REFUSED, "upgrade that machine first",
-			"cannot read the values of namespace %s: machine %s has an older version",
-			reader->ns, reader->ctl->machine);
-		return NULL;
-	}
 	if (!reader->private_key)
 		reader->private_key = secret_private_key();
 	public_key = secret_public_key(reader->private_key);

@@ -48,15 +48,7 @@ static int send_version(const struct secret_input *set, const struct secret *bef
 				      "run `ployzctl status` to check the machines",
 				      "cannot seal secret %s/%s: no machine has published a key",
 				      set->ns, set->name);
-	if (str_starts(set->name, SECRET_OF_PROJECT)) {
-		request->by_hand = features_here(set->ctl, "leased", FEATURE_VALUES);
-		if (!request->by_hand && running)
-			terminal_line(stderr,
-				      "warning: the next deploy of the Compose project replaces "
-				      "this value, also in a branch; store it again after the "
-				      "upgrade of machine %s",
-				      set->ctl->machine);
-	}
+	request->by_hand = str_starts(set->name, SECRET_OF_PROJECT);
 	disclosure_compare(set->ctl, before, request);
 	return secret_send_change(set->ctl, SUBJECT_SECRET_SET, request, ret);
 }
@@ -78,7 +70,7 @@ int secrets_running_release(struct ployzctl *ctl, const struct head *head, struc
 				  (void **)&release, NULL) < 0)
 		return 0;
 	/* A store that has lost manifests reuses their sequences. */
-	hash = manifest_hash(release->manifest);
+	hash = release_manifest_hash(release);
 	if (streq(hash, head->hash))
 		*ret = steal(release);
 	return 0;

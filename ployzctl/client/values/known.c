@@ -135,8 +135,6 @@ void known_find(const struct values *values, struct secret_reader *reader, struc
 		for (size_t j = 0; !streq(secret->name, SECRET_USES) && j < secret->n_versions; j++)
 			add_version(values, reader, secret->name, &secret->versions[j], set);
 	}
-	if (set->known_to && !features_here(reader->ctl, "leased", FEATURE_REVOCATION))
-		strv_free(steal(set->known_to));
 	if (!set->known_to || reader != values->reader)
 		return;
 	parts = disclosure_parts(&(struct secret_version){ .known_to = set->known_to },

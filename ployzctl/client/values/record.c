@@ -49,8 +49,7 @@ static int store(struct secret_reader *reader, const char *text)
 	if (!reader->is_read)
 		return -EREMOTEIO;
 	failure_clear(failure);
-	if ((last && streq(last->text, text)) ||
-	    !features_here(reader->ctl, "agentd", FEATURE_VALUES))
+	if (last && streq(last->text, text))
 		return 0;
 	if (strlen(text) > (size_t)SECRET_VALUE_MAX)
 		return failure_set(failure, FAILURE_TOO_LARGE, NULL, "there are too many places");

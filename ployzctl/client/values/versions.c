@@ -97,8 +97,7 @@ int versions_choose(struct values *values, struct secret_reader *target, unsigne
 	record_prepare(values);
 	if (!values->made.count)
 		return 0;
-	if (features_check(ctl, FEATURE_COMPOSE, "store the secrets of a project", &failure) < 0 ||
-	    await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = reader_list(target);
 	for (const struct map_item *i = NULL; !code && (i = map_next(&values->made, i));)

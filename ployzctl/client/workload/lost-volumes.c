@@ -32,8 +32,7 @@ static char *offer_of(const struct workload *workload, const struct head *head, 
 					    .offsite = workload->offsite,
 					    .offered = offered,
 					    .offsite_unknown = workload->offsite_unknown,
-					    .names_failover = snapshot_all_have(workload->snapshot,
-										FEATURE_FAILOVER) };
+					    .names_failover = true };
 	_cleanup_free_ struct volume_listed *lists =
 		xcalloc(workload->n_responses + 1, sizeof(*lists));
 	char *offer;

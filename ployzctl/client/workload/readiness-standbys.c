@@ -231,21 +231,17 @@ static bool has_ended(const struct head *head, int64_t epoch, uint64_t taken_use
 	return epoch <= head->epoch || taken_usec + RECENT_USEC < time_now_usec();
 }
 
-/* Whether the volume's machine would report the volume's marks. A missing copy has no marks, and an
- * older agentd reports none. */
+/* Whether the volume's machine would report the volume's marks. A missing copy has no marks. */
 static bool shows_marks(const struct workload *workload, const char *ns,
 			const struct head_volume *volume)
 {
 	const struct response *response = workload_response(workload, volume->machine);
-	const struct machine_facts *facts =
-		snapshot_machine_facts(workload->snapshot, volume->machine);
 
 	if (response && response->copies &&
 	    !volume_copy_is_complete(
 		    volume_listed_find(response->copies, ns, volume->name, volume->generation)))
 		return false;
-	return strv_contains(workload->reporters, volume->machine) && facts &&
-	       support_has(facts->features, FEATURE_FAILOVER);
+	return strv_contains(workload->reporters, volume->machine);
 }
 
 static void check_rewind(const struct workload *workload, const struct head *head,

@@ -223,8 +223,7 @@ static char *unobserved_step(const struct service_case *s, const struct response
 				 start, s->head->ns, volume->name);
 	if (!has_alternative(s, machine))
 		return steal(start);
-	if (response->presence != PRESENCE_ANSWERS && !is_global(s) &&
-	    snapshot_all_have(s->workload->snapshot, FEATURE_FAILOVER))
+	if (response->presence != PRESENCE_ANSWERS && !is_global(s))
 		return xasprintf("%s; if it is dead, run `ployzctl failover %s`", start, machine);
 	return xasprintf("%s, or run `ployzctl machine drain %s` to %s the instance", start,
 			 machine, is_global(s) ? "give up" : "replace");
@@ -241,13 +240,8 @@ bool readiness_is_healable(const struct service *service)
 
 static void add_remedy(const struct service_case *s, const char *machine, struct remedies *ret)
 {
-	if (mounted_volume(s, false) || !has_alternative(s, machine))
-		return;
-	if (s->spec && readiness_is_healable(s->spec) &&
-	    snapshot_all_have(s->workload->snapshot, FEATURE_SCHEDULES))
-		ret->heal = true;
-	else
-		ret->drain = true;
+	if (!mounted_volume(s, false) && has_alternative(s, machine))
+		ret->has_instances = true;
 }
 
 struct remedies readiness_remedies(const struct workload *workload, const char *machine)
@@ -271,8 +265,7 @@ struct remedies readiness_remedies(const struct workload *workload, const char *
 	return remedies;
 }
 
-/* Whether `restart` would work: every slot's machine must answer, and all members must have the
- * feature. */
+/* Whether `restart` would work: every slot's machine must answer. */
 static bool may_restart(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->service->n_slots; i++) {
@@ -282,7 +275,7 @@ static bool may_restart(const struct service_case *s)
 		if (!response || response->contact < CONTACT_FACTS)
 			return false;
 	}
-	return snapshot_all_have(s->workload->snapshot, FEATURE_DAILY);
+	return true;
 }
 
 /* Returns the command that replaces an instance that has ended. Redeploying the revision also does
@@ -309,8 +302,7 @@ static char *unhealthy_step(const struct service_case *s, const struct instance 
 		strbuf_printf(&step,
 			      "; `ready.restart_after` restarts it after %s of failed probes",
 			      limit);
-	} else if (snapshot_all_have(s->workload->snapshot, FEATURE_HEALTH) &&
-		   !(s->spec && s->spec->restart == RESTART_NO)) {
+	} else if (!(s->spec && s->spec->restart == RESTART_NO)) {
 		strbuf_puts(&step, "; to restart it automatically, set `ready.restart_after` (in a "
 				   "Compose file, `x-ployz: {ready: {restart_after: 1m}}`)");
 	}
@@ -429,10 +421,6 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 /* Returns the number of eligible machines on which a global service has no slot. */
 static size_t check_global(const struct service_case *s, struct problem_list *problems)
 {
-	_cleanup_free_ char *command =
-		snapshot_all_have(s->workload->snapshot, FEATURE_HEALTH)
-			? xstrdup("`ployzctl heal`")
-			: xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
 	size_t missing = 0;
 
 	for (size_t i = 0; !mounted_volume(s, true) && i < s->workload->n_responses; i++) {
@@ -443,9 +431,8 @@ static size_t check_global(const struct service_case *s, struct problem_list *pr
 		missing++;
 		problem_add(problems, PROBLEM_REPLICAS_MISSING,
 			    OBJECT_OF(s->head->ns, s->service->name, response->machine),
-			    next_step_new(
-				    "run %s to start one, or to see why the machine cannot take it",
-				    command),
+			    next_step_new("run `ployzctl heal` to start one, or to see why the "
+					  "machine cannot take it"),
 			    "global service %s/%s has no instance on machine %s", s->head->ns,
 			    s->service->name, response->machine);
 	}

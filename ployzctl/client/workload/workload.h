@@ -148,8 +148,8 @@ bool readiness_is_healable(const struct service *service);
 /* What would bring back the services of a dead machine. */
 struct remedies {
 	char *data; /* the steps that continue on other copies, or NULL; the caller owns them */
-	bool has_failover; /* `data` names `ployzctl failover` */
-	bool heal, drain;
+	bool has_failover;  /* `data` names `ployzctl failover` */
+	bool has_instances; /* another machine can take one of its instances without a volume */
 };
 struct remedies readiness_remedies(const struct workload *workload, const char *machine);
 /* Adds a note for each service whose replicas share one machine although another is eligible. */

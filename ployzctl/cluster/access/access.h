@@ -93,8 +93,6 @@ int verb_operator_prune(struct ployzctl *ctl, const struct command *command);
 
 /* --- logins.c: the operators' access to the buses */
 
-/* Returns the members that lack FEATURE_REVOCATION, or NULL. The caller owns the list. */
-char **logins_older(const struct keyring *keyring);
 /* Waits until the buses have the operator's record, and warns of those that do not.
  */
 void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, const char *name);

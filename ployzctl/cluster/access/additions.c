@@ -94,16 +94,8 @@ static void warn_of_backups(struct ployzctl *ctl, const struct operator_record *
 static void warn_of_access(const struct keyring *keyring, const char *name)
 {
 	const struct operator_record *record = keyring_operator(keyring, name);
-	_cleanup_(strv_freep) char **older = logins_older(keyring);
-	_cleanup_free_ char *machines = older ? machines_phrase(older) : NULL;
 
-	if (older)
-		terminal_line(stderr,
-			      "warning: the older Ployz on %s ends no connection or token of %s, "
-			      "and lets it read; run `ployzctl upgrade run`, and then `ployzctl "
-			      "operator rotate`",
-			      machines, name);
-	else if (record && !record->no_password)
+	if (record && !record->no_password)
 		terminal_line(stderr,
 			      "warning: %s may have the password of a bus, and can then still read "
 			      "the log; run `ployzctl operator rotate`",

@@ -7,24 +7,13 @@
 #define STATUS_USEC (2 * 1000000ULL)
 #define PAUSE_USEC 100000ULL
 
-static bool has_feature(const struct keyring *keyring, const char *machine)
-{
-	return support_has(keyring_features(keyring, machine), FEATURE_REVOCATION);
-}
-
-static char **members_by_feature(const struct keyring *keyring, bool wanted)
+static char **members_of(const struct keyring *keyring)
 {
 	char **machines = NULL;
 
 	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
-		if (has_feature(keyring, i->key) == wanted)
-			strv_push(&machines, xstrdup(i->key));
+		strv_push(&machines, xstrdup(i->key));
 	return machines;
-}
-
-char **logins_older(const struct keyring *keyring)
-{
-	return members_by_feature(keyring, false);
 }
 
 /* Removes the machines whose buses have the last entry of the subject. */
@@ -83,7 +72,7 @@ void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, 
 	fflush(stdout);
 	/* An operator who gives itself another key is disconnected. */
 	if (!streq(name, ctl->context.operator_))
-		late = await_buses(ctl, members_by_feature(keyring, true), subject);
+		late = await_buses(ctl, members_of(keyring), subject);
 	if (late)
 		terminal_line(stderr,
 			      "warning: the change is not confirmed on %s, where operator %s keeps "
@@ -93,14 +82,9 @@ void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, 
 
 void logins_await_own_bus(struct ployzctl *ctl, const char *what)
 {
-	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *subject = subject_filter(SUBJECT_OPERATOR), *late = NULL;
-	const bool is_read = await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) >= 0;
 	char **machines = NULL;
 
-	if (is_read && !has_feature(&keyring, ctl->machine))
-		return;
 	strv_push(&machines, xstrdup(ctl->machine));
 	late = await_buses(ctl, machines, subject);
 	if (late)
@@ -185,8 +169,7 @@ int verb_operator_rotate(struct ployzctl *ctl, _unused_ const struct command *co
 	    !session_confirm(ctl->options.yes, "Replace the password on every machine?",
 			     "replace the password", &code))
 		return code;
-	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
-		strv_push(&machines, xstrdup(i->key));
+	machines = members_of(&keyring);
 	if (await_answer(ctl, SUBJECT_OPERATOR_ROTATE,
 			 &(struct password_change){ .machines = machines }, CHANGE_USEC, &change,
 			 &failure) < 0)
@@ -194,7 +177,7 @@ int verb_operator_rotate(struct ployzctl *ctl, _unused_ const struct command *co
 	if (sign_in_with_key(ctl, &failure) < 0)
 		late = machines_phrase(machines);
 	else
-		late = await_buses(ctl, members_by_feature(&keyring, true), subject);
+		late = await_buses(ctl, steal(machines), subject);
 	if (late)
 		return session_refuse(
 			FAILURE_UNKNOWN,

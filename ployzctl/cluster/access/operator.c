@@ -113,8 +113,6 @@ static void warn_of_machine(const struct ployzctl *ctl, const char *name)
 /* An existing operator keeps its key; only a new operator gets a generated one. */
 static int make_key(struct operator_task *task)
 {
-	_cleanup_(strv_freep) char **older = logins_older(&task->keyring);
-
 	if (keyring_operator(&task->keyring, task->name)) {
 		terminal_line(
 			stderr,
@@ -124,7 +122,7 @@ static int make_key(struct operator_task *task)
 		return 0;
 	}
 	task->private_key = signature_private_key();
-	task->no_password = !older && task->keyring.members.count;
+	task->no_password = true;
 	return write_context(task);
 }
 
@@ -151,13 +149,9 @@ int operator_submit(struct ployzctl *ctl, const struct operator_record *wanted, 
 {
 	_cleanup_(operator_record_freep) struct operator_record *request =
 		codec_copy(&operator_record_schema, wanted);
-	_cleanup_free_ char *action = xasprintf("give operator %s a narrow key", wanted->name);
-	int r = 0;
 
 	operator_narrow(request, read_only, branch_from);
-	if (request->narrow)
-		r = features_check(ctl, FEATURE_NARROW_KEYS, action, failure);
-	return r ?: await_answer(ctl, SUBJECT_OPERATOR_ADD, request, CHANGE_USEC, ret, failure);
+	return await_answer(ctl, SUBJECT_OPERATOR_ADD, request, CHANGE_USEC, ret, failure);
 }
 
 static char **split_list(const char *list)

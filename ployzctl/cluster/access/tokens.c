@@ -30,14 +30,10 @@ void tokens_clear(struct map *invites)
 	map_clear(invites, NULL);
 }
 
-/* An older issuer does not check the operator. */
 static bool is_open(const struct invite *invite, const struct keyring *keyring)
 {
-	_cleanup_(strv_freep) char **older = logins_older(keyring);
-
 	return invite->state == INVITE_ISSUED && map_get(&keyring->members, invite->issuer) &&
-	       (strv_contains(older, invite->issuer) ||
-		!invite_revocation(invite, &keyring->operators));
+	       !invite_revocation(invite, &keyring->operators);
 }
 
 int verb_token_ls(struct ployzctl *ctl, _unused_ const struct command *command)
@@ -91,12 +87,8 @@ int verb_token_rm(struct ployzctl *ctl, const struct command *command)
 	code = session_open(ctl);
 	if (code)
 		return code;
-	if (await_answer(ctl, SUBJECT_INVITE_RM, &request, CHANGE_USEC, &invite, &failure) < 0) {
-		/* Only this machine needs the feature: an older issuer reads the record too. */
-		if (failure_is_no_answer(&failure))
-			code = features_require(ctl, FEATURE_REVOCATION, "token rm");
-		return code ?: await_report(ctl, &failure);
-	}
+	if (await_answer(ctl, SUBJECT_INVITE_RM, &request, CHANGE_USEC, &invite, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&invite_schema, invite);
 	else

@@ -202,21 +202,6 @@ static void watch(struct drain_job *job, const struct deploy_request *request)
 
 /* --- planning */
 
-static void check_heal(struct drain_job *job)
-{
-	const char *service = heal_attempts_find_wrong(job);
-
-	if (!service)
-		return;
-	failure_set(
-		&job->failure, FAILURE_REFUSED,
-		"use `ployzctl failover MACHINE`, or finish the upgrade (`ployzctl upgrade plan`)",
-		"placerd on machine %s is too old to leave service %s where it is",
-		job->drain->ctl->machine, service);
-	plan_free(steal(job->plan));
-	end(job, NULL);
-}
-
 static void on_plan(const struct failure *failure, void *answer, void *userdata)
 {
 	struct drain_job *job = userdata;
@@ -232,7 +217,6 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 	} else {
 		job->plan = codec_copy(&plan_schema, plan);
 		job->state = DRAIN_PLANNED;
-		check_heal(job);
 	}
 }
 
@@ -451,8 +435,9 @@ static void submit(struct drain_job *job)
 	}
 	/* leased plans again, and a volume that could not move just now may be able to then. */
 	relocation.volumes = volumes != NULL;
-	relocation.only =
-		drain->selects ? heal_attempts_select(&job->attempts, job->plan) : volumes;
+	relocation.only = relocation.heal && !relocation.spread
+				  ? heal_attempts_select(&job->attempts, job->plan)
+				  : volumes;
 	for (size_t i = 0; i < job->plan->n_slots; i++)
 		share_secrets(job, &job->plan->slots[i]);
 	if (drain->ctl->signalled)

@@ -304,14 +304,6 @@ struct drain_tally *drain_tally_make(const struct drain *drain, const struct map
 
 /* --- snapshots and standbys */
 
-/* A machine of a release without the feature has no snapshots. */
-static bool may_have_snapshots(const struct inventory *inventory, const char *machine)
-{
-	const struct machine_facts *facts = snapshot_machine_facts(inventory->snapshot, machine);
-
-	return inventory->n_items && (!facts || support_has(facts->features, FEATURE_BRANCHES));
-}
-
 /* No other machine has this data, which an instance has left behind. */
 static void add_image_data(struct drain_tally *tally, const struct inventory_item *item)
 {
@@ -358,8 +350,7 @@ void drain_tally_copies(struct drain_tally *tally, const struct drain *drain,
 	for (size_t i = 0; i < inventory->n_machines; i++) {
 		const struct inventory_machine *machine = &inventory->machines[i];
 
-		if (!machine->listed && strv_contains(from, machine->id) &&
-		    may_have_snapshots(inventory, machine->id))
+		if (!machine->listed && strv_contains(from, machine->id) && inventory->n_items)
 			strv_push(&tally->unlisted, xstrdup(machine->id));
 	}
 }

@@ -123,15 +123,8 @@ static int move_slots(struct drain *drain)
 /* Returns 0, or the exit code if the command ends without a report. */
 static int move(struct drain *drain, const char *subject, const struct drain_options *options)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r = features_check(drain->ctl, FEATURE_VOLUMES, "move slots", &failure), code = 0;
+	int code = 0;
 
-	if (r == -EINTR)
-		return EXIT_INTERRUPTED;
-	for (struct map_item *i = NULL; r < 0 && (i = map_next(&drain->jobs, i));)
-		failure_copy(&((struct drain_job *)i->value)->failure, &failure);
-	if (r < 0)
-		return 0;
 	if (options->all)
 		code = approve_volumes(drain, subject, drain->ctl->options.yes);
 	if (!code && (move_slots(drain) < 0 || (options->all && move_volumes(drain) < 0)))

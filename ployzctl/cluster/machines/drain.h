@@ -51,7 +51,6 @@ struct drain {
 	const char *why;	      /* may be NULL */
 	char *command;		      /* the command line that continues the work */
 	struct relocation relocation; /* owns `from` and `finished` */
-	bool selects; /* a heal may use `only`, because the session's machine supports that */
 	struct keyring keyring;
 	struct map jobs; /* namespace → struct drain_job */
 };
@@ -84,9 +83,6 @@ char **heal_attempts_select(struct heal_attempts *attempts, const struct plan *p
 /* Takes the final record of that deploy, and returns whether another one follows. */
 bool heal_attempts_repeat(struct heal_attempts *attempts, const struct deploy *record);
 void heal_attempts_clear(struct heal_attempts *attempts);
-/* Returns a service (borrowed) that a heal must leave and the job's plan moves, or NULL. Only an
- * older placerd makes such a plan. */
-const char *heal_attempts_find_wrong(const struct drain_job *job);
 
 /* --- drain-tally.c (pure) */
 

@@ -2,7 +2,6 @@
  *
  * A deploy commits all its services or none. A service that fails is therefore deferred, until only
  * such services are left. The last deploy takes these together, and gives them their full time. */
-#include "lib/model/rules/bound.h"
 #include "ployzctl/cluster/machines/drain.h"
 
 /* A plan also replaces, on their own machines, the services that follow a moved one. */
@@ -77,26 +76,4 @@ void heal_attempts_clear(struct heal_attempts *attempts)
 	strv_free(attempts->selected);
 	strv_free(attempts->deferred);
 	strv_free(attempts->done);
-}
-
-const char *heal_attempts_find_wrong(const struct drain_job *job)
-{
-	const struct relocation *relocation = &job->drain->relocation;
-
-	for (size_t i = 0; relocation->heal && relocation->from && i < job->plan->n_slots; i++) {
-		const struct plan_slot *row = &job->plan->slots[i];
-		const struct service *service =
-			manifest_service(job->release->manifest, row->service);
-		const struct head_service *committed = head_service(job->head, row->service);
-
-		if (!moves(row) || !service || !committed)
-			continue;
-		if (service->once || service_stays_bound(service))
-			return row->service;
-		for (size_t j = 0; j < committed->n_slots; j++)
-			if (committed->slots[j].slot == row->slot &&
-			    strv_contains(relocation->finished, committed->slots[j].instance))
-				return row->service;
-	}
-	return NULL;
 }

@@ -115,7 +115,6 @@ static int observe(struct heal *heal, struct failure *failure)
 	_cleanup_(peer_list_freep) struct peer_list *own = NULL;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
-	const struct machine_facts *facts = NULL;
 	int r = await_answer(ctl, SUBJECT_PEERS, &request, REQUEST_USEC, &own, failure);
 
 	if (r < 0)
@@ -127,8 +126,6 @@ static int observe(struct heal *heal, struct failure *failure)
 	r = snapshot_read(ctl, &snapshot, failure);
 	if (r < 0)
 		return r;
-	facts = snapshot_machine_facts(snapshot, ctl->machine);
-	heal->drain.selects = facts && support_has(facts->features, FEATURE_HEALING);
 	find_stopping(heal, snapshot);
 	if (heal->down) {
 		witnesses_begin(&witnesses, ctl->machine, snapshot);
@@ -202,8 +199,7 @@ static int replace(struct heal *heal)
 			drain_job_add(drain, i->value);
 	if (!drain->jobs.count)
 		return has_slots(heal, heal->unknown) ? check_share(heal) : 0;
-	/* An older placerd would plan a drain, which also moves what must not run twice. */
-	code = check_share(heal) ?: first ? features_require(ctl, FEATURE_SCHEDULES, "heal") : 0;
+	code = check_share(heal);
 	if (code)
 		return code;
 	if (first && await_keyring(ctl, KEYRING_ALL, &drain->keyring, &failure) < 0)
@@ -417,8 +413,6 @@ static int complete(struct heal *heal, json_t *completed)
 		return await_report(ctl, &failure);
 	workload.snapshot = snapshot;
 	workload_assume(&workload, heal->up);
-	if (!snapshot_all_have(workload.snapshot, FEATURE_HEALTH))
-		return EXIT_DONE;
 	if (workload_read_manifests(&workload) < 0)
 		return await_report(ctl, NULL);
 	for (size_t i = 0; i < workload.unread.n_problems; i++)

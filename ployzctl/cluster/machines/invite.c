@@ -114,10 +114,8 @@ int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, const
 	_cleanup_free_ char *public_key = secret_public_key(secret), *bus_key = nkey_public(seed);
 	_cleanup_(invited_freep) struct invited *invited = NULL;
 	struct invite_request request = *terms;
-	int r = terms->zone ? features_check(ctl, FEATURE_REGIONS, "use `--zone`", failure) : 0;
+	int r = 0;
 
-	if (r < 0)
-		return r;
 	request.public_key = public_key;
 	request.bus_key = bus_key;
 	r = await_answer(ctl, SUBJECT_INVITE, &request, CHANGE_USEC, &invited, failure);

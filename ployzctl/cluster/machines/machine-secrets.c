@@ -53,17 +53,12 @@ int machine_secrets_wiped(struct ployzctl *ctl, const char *machine, bool only_d
 	_cleanup_free_ char *what =
 		only_dismissed ? xasprintf("dismiss the note about machine %s", machine)
 			       : xasprintf("record that the disk of machine %s was wiped", machine);
-	const int code =
-		features_require(ctl, FEATURE_REVOCATION,
-				 only_dismissed ? "machine rm --dismiss" : "machine rm --wiped");
 	size_t count = 0;
 	const struct member *member = find_removed(ctl, machine, &count);
 	struct machine_state request = { .life_cycle = MACHINE_REMOVED,
 					 .wiped = true,
 					 .erased = !only_dismissed };
 
-	if (code)
-		return code;
 	if (!count)
 		return machine_unknown(machine);
 	if (!member)

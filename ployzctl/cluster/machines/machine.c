@@ -6,6 +6,7 @@
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
+#include "lib/base/previous-release.h"
 
 struct machine_options {
 	bool all;
@@ -58,11 +59,10 @@ static void add_machine(struct table *table, const struct snapshot *snapshot,
 static void print_member(const struct snapshot *snapshot, const struct member *member)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(snapshot, member->id);
-	_cleanup_json_ json_t *all = facts ? codec_encode(&machine_facts_schema, facts) : NULL;
 	json_t *json = codec_encode(&member_schema, member);
 
-	if (facts && facts->features)
-		json_object_set(json, "features", json_object_get(all, "features"));
+	if (facts)
+		previous_add_features(nullptr, json);
 	session_json_value(json);
 }
 
@@ -119,11 +119,9 @@ static void print_facts(FILE *to, const struct machine_facts *facts)
 	_cleanup_free_ char *size = xasprintf("%lld CPUs, %s of memory, %s", (long long)facts->cpus,
 					      memory, facts->arch ? facts->arch : "?");
 	_cleanup_free_ char *endpoints = strv_join(facts->endpoints, ", ");
-	_cleanup_free_ char *features = strv_join(facts->features, ", ");
 
 	print_field(to, "size", size);
 	print_field(to, "version", facts->version);
-	print_field(to, "features", features);
 	print_field(to, "endpoints", endpoints);
 }
 

@@ -94,19 +94,20 @@ static void print_risk(struct ployzctl *ctl, const struct risk *risk, char *cons
 	print_caveats(risk, lost);
 }
 
-/* Checks that the cluster supports `risk`. Suggests `failover` if there is no quorum, because the
+/* Checks that the store answers. Suggests `failover` if there is no quorum, because the
  * loss may have happened already. */
 static int check_cluster(struct ployzctl *ctl)
 {
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (features_check(ctl, FEATURE_RECOVERY, "run `risk`", &failure) == 0)
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) == 0)
 		return 0;
 	if (failure.code == FAILURE_NO_QUORUM)
 		return session_refuse(FAILURE_NO_QUORUM,
 				      "retry in 10 s; if most of the stores are off and will not "
 				      "return, run `ployzctl failover MACHINE...`",
-				      "%s", failure.message);
+				      "cannot run `risk`: %s", failure.message);
 	return await_report(ctl, &failure);
 }
 
@@ -167,8 +168,7 @@ bool risk_warn_of_removal(struct ployzctl *ctl, const char *machine, bool silent
 	_cleanup_(risk_freep) struct risk *risk = NULL;
 	_cleanup_json_ json_t *status = NULL;
 
-	if (await_status(ctl, ctl->machine, "placerd", REQUEST_USEC, &status) < 0 ||
-	    !risk_is_served(status))
+	if (await_status(ctl, ctl->machine, "placerd", REQUEST_USEC, &status) < 0 || !status)
 		return false;
 	if (risk_gather(ctl, &request, &risk, &failure) < 0 || !risk->n_losses) {
 		if (failure.message)

@@ -55,7 +55,7 @@ static int enrol(struct ployzctl *ctl, json_t *wanted, bool *by_key)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **namespaces = NULL, **older = NULL;
+	_cleanup_(strv_freep) char **namespaces = NULL;
 	const struct operator_record *own, *existing;
 	struct operator_record record = { .name = NULL };
 	const char *list = NULL;
@@ -86,8 +86,6 @@ static int enrol(struct ployzctl *ctl, json_t *wanted, bool *by_key)
 		record.system = own->system;
 		record.cluster = own->cluster;
 	}
-	older = logins_older(&keyring);
-	*by_key = *by_key && !older;
 	record.no_password = *by_key;
 	if (operator_submit(ctl, &record, false, NULL, NULL, &failure) < 0)
 		return await_report(ctl, &failure);

@@ -41,18 +41,6 @@ static bool is_stopped(const struct ployzctl *ctl)
 
 /* --- the plan */
 
-/* Requires the feature only on the machine that plans and deploys, because a lost machine cannot be
- * upgraded. */
-static int check_version(struct ployzctl *ctl, bool leave_paths)
-{
-	if (features_here(ctl, "placerd", leave_paths ? FEATURE_HEALING : FEATURE_FAILOVER))
-		return 0;
-	return session_refuse(FAILURE_REFUSED,
-			      leave_paths ? "install this version there, and " NEXT_REPEAT
-					  : "run the commands that `ployzctl risk MACHINE` prints",
-			      "cannot fail over: machine %s has an older version", ctl->machine);
-}
-
 /* Waits for the open deploys of an earlier failover, which continue after their command is
  * interrupted. */
 static int await_earlier(struct ployzctl *ctl)
@@ -273,7 +261,7 @@ static int execute(struct failover_task *failover)
 static int prepare(struct failover_task *failover, char *const *names)
 {
 	struct ployzctl *ctl = failover->ctl;
-	int code = session_open(ctl) ?: check_version(ctl, failover->request.leave_paths);
+	int code = session_open(ctl);
 
 	if (!code)
 		code = machines_await_loss(ctl, names, &failover->request);
@@ -287,10 +275,7 @@ int verb_failover(struct ployzctl *ctl, const struct command *command)
 {
 	const struct failover_options *options = command->options;
 	_cleanup_(failover_clear) struct failover_task failover = {
-		.ctl = ctl,
-		.request = { .failover = true,
-			     .deploys = true,
-			     .leave_paths = options->leave_paths }
+		.ctl = ctl, .request = { .deploys = true, .leave_paths = options->leave_paths }
 	};
 	const struct risk_loss *loss = NULL;
 	bool readable = false;

@@ -98,8 +98,7 @@ static int remove_locks(struct run *run, struct failure *failure)
 }
 
 /* Records the backup in the store before its first part is written, so that an interrupted backup
- * counts as the cluster's own. Begins no chain while a member is older, because an older timerd
- * would drop the record. */
+ * counts as the cluster's own. */
 static int continue_chain(struct run *run, struct failure *failure)
 {
 	struct saving *saving = &run->saving;
@@ -108,8 +107,6 @@ static int continue_chain(struct run *run, struct failure *failure)
 	chain_judge(&run->list, &(struct chain_reader){ .origin = run->origin,
 							.state = state,
 							.schedule = run->schedule });
-	if (!state->chain && !snapshot_all_have(saving->snapshot, FEATURE_FAILOVER))
-		return 0;
 	chain_record(&run->list, saving->catalogue->id, state);
 	saving->catalogue->link = chain_next(&run->list, state->chain, run->origin->generation);
 	return turn_renew(&saving->turn, failure);

@@ -109,9 +109,7 @@ static int store_version(struct arriving *arriving, const struct secret_version 
 				    .version = about.version,
 				    .keep = arriving->running,
 				    .origin = saved->origin,
-				    .by_hand = version->by_hand &&
-					       features_here(arriving->importing->ctl, "leased",
-							     FEATURE_VALUES) };
+				    .by_hand = version->by_hand };
 	if (about.version == version->version)
 		set->sealed = xstrdup(version->sealed);
 	else

@@ -60,8 +60,7 @@ static int find_workers(const struct repository *repository, struct failure *fai
 	struct workers *workers = repository->workers;
 
 	workers->checked = true;
-	return features_check(repository->ctl, FEATURE_RECOVERY, "run restic on a machine", failure)
-		       ?: snapshot_read(repository->ctl, &workers->snapshot, failure);
+	return snapshot_read(repository->ctl, &workers->snapshot, failure);
 }
 
 /* `machine` is NULL for this host. */

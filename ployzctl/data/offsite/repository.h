@@ -31,7 +31,7 @@ char *location_with_login(const char *repository, const struct pairs *variables)
 /* What a command has found out about the machines that could run restic for it. */
 struct workers {
 	bool checked;
-	struct snapshot *snapshot; /* NULL: the cluster lacks FEATURE_RECOVERY */
+	struct snapshot *snapshot; /* NULL: the log could not be read */
 	char **able, **unable;	   /* to read the repository */
 };
 struct repository {
@@ -133,7 +133,6 @@ void transfer_clear(struct retrieval *retrieval);
 
 /* --- task.c: work that a machine's timerd has ployzctl do */
 
-/* All but the first need FEATURE_RECOVERY. */
 enum task_kind {
 	TASK_PLAIN,	 /* reads `marker` under a lock, or saves `export` with `tags` and `file` */
 	TASK_OPEN,	 /* only checks that restic can run */

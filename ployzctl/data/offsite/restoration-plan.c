@@ -75,24 +75,6 @@ static void note_copies(const struct inventory *inventory, struct restoration *r
 	}
 }
 
-/* Refuses to start a lost volume empty, because an older daemon would give an empty snapshot
- * neither its owner nor the image's files. */
-static int refuse_empty(const struct restoration *restoration)
-{
-	for (size_t i = 0; i < restoration->n_volumes; i++) {
-		const char *name = restoration->volumes[i].name;
-		_cleanup_free_ char *hint = xasprintf(
-			"run `ployzctl volume rm %s/%s`, then " NEXT_REPEAT, restoration->ns, name);
-
-		if (restoration->volumes[i].source == RESTORE_DATA_EMPTY)
-			return session_refuse(FAILURE_REFUSED, hint,
-					      "cannot start the lost volume %s/%s empty: a machine "
-					      "has an older version",
-					      restoration->ns, name);
-	}
-	return 0;
-}
-
 int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumptions *assumed,
 		     struct restoration *restoration)
 {
@@ -105,14 +87,13 @@ int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumpt
 
 	if (code)
 		return code;
-	if (assumed)
-		assume_imports(assumed, restoration);
+	assume_imports(assumed, restoration);
 	if ((restoration->volume &&
 	     secrets_prepare(ctl, restoration->manifest, NULL, false, &failure) < 0) ||
-	    layout_place(layout, restoration, assumed ? ask_placerd : NULL, &preview, &failure) < 0)
+	    layout_place(layout, restoration, ask_placerd, &preview, &failure) < 0)
 		return await_report(ctl, &failure);
-	if (assumed && !restoration->plan->n_refusals)
+	if (!restoration->plan->n_refusals)
 		assumptions_add_plan(assumed, restoration->manifest, restoration->plan);
 	note_copies(layout->inventory, restoration);
-	return assumed ? 0 : refuse_empty(restoration);
+	return 0;
 }

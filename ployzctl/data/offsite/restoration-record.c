@@ -102,10 +102,8 @@ int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume)
 	_cleanup_free_ char *target = unfinished_target(&change);
 	_cleanup_free_ char *what = xasprintf("give up the restore of %s", target);
 	const struct unfinished_restore *restore = NULL;
-	int code = features_require(ctl, FEATURE_RECOVERY, "offsite restore --abandon");
+	int code = 0;
 
-	if (code)
-		return code;
 	if (schedules_read_offsite(ctl, &state, &failure) < 0)
 		return await_report(ctl, &failure);
 	restore = unfinished_find(state, ns, volume);

@@ -8,9 +8,8 @@
 struct recovering {
 	struct ployzctl *ctl;
 	const struct restore_options *options;
-	char *only;    /* NULL: the whole cluster */
-	char *volume;  /* NULL: all of that namespace */
-	bool upgraded; /* every member has FEATURE_RECOVERY */
+	char *only;   /* NULL: the whole cluster */
+	char *volume; /* NULL: all of that namespace */
 	struct backup_source source;
 	const struct catalogue *newest; /* of those that are used */
 	struct inventory inventory;
@@ -256,18 +255,9 @@ static bool is_refused(const struct restoration *restoration)
 static int place(struct recovering *recovering)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(assumptions_freep) struct assumptions *assumed = NULL;
+	_cleanup_(assumptions_freep) struct assumptions *assumed = codec_new(&assumptions_schema);
 	int code = 0;
 
-	recovering->upgraded = features_check(recovering->ctl, FEATURE_RECOVERY,
-					      "plan the deploys in advance", &failure) == 0;
-	if (recovering->upgraded)
-		assumed = codec_new(&assumptions_schema);
-	else if (failure.code == FAILURE_REFUSED)
-		terminal_line(stderr, "warning: %s", failure.message);
-	else
-		return await_report(recovering->ctl, &failure);
-	failure_clear(&failure);
 	recovering->layout.inventory = &recovering->inventory;
 	if (layout_begin(&recovering->layout, recovering->newest, &failure) < 0)
 		return session_report(&failure);
@@ -382,7 +372,7 @@ static void restore_namespace(struct recovering *recovering, struct restoration 
 				 ?: restoration_services(recovering->ctl, restoration);
 
 	note_failure(recovering, code);
-	if (restoration->done && recovering->upgraded && !recovering->ctl->ended)
+	if (restoration->done && !recovering->ctl->ended)
 		restoration_record_end(recovering->ctl, restoration);
 	if (restoration->done)
 		report_restored(recovering->ctl, restoration);
@@ -483,8 +473,7 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 	    !session_confirm(ctl->options.yes, question_of(&recovering), "restore the backup",
 			     &code))
 		return code;
-	if (recovering.upgraded)
-		record_begin(&recovering, target);
+	record_begin(&recovering, target);
 	for (size_t i = 0; i < recovering.count && !ctl->ended && !ctl->signalled; i++) {
 		if (!recovering.restorations[i].done && !is_refused(&recovering.restorations[i]))
 			restore_namespace(&recovering, &recovering.restorations[i]);

@@ -163,7 +163,7 @@ void restoration_clear(struct restoration *restoration);
 int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumptions *assumed,
 		     struct restoration *restoration);
 
-/* --- restoration-record.c; the cluster has FEATURE_RECOVERY */
+/* --- restoration-record.c */
 
 /* Both only warn of a failure, which must not keep the services down. */
 void restoration_record_begin(struct ployzctl *ctl, const struct restoration *restorations,

@@ -93,9 +93,8 @@ static int copy_secrets(struct branch_values *b, bool replace_own)
 {
 	struct ployzctl *ctl = b->target.ctl;
 	_cleanup_(strv_freep) char **replaced = branch_replaced_secrets(b);
-	const bool marks = b->parent.secrets && features_here(ctl, "leased", FEATURE_VALUES);
 	const struct secret_copying how = { b->source.ns, replace_own, replaced,
-					    marks ? b->parent.secrets : NULL };
+					    b->parent.secrets };
 	const int code = secret_copies_new(ctl, &b->source.stored, &b->target.stored, &how,
 					   b->values.manifest, &b->copies);
 

@@ -278,9 +278,7 @@ static int check_variables(const struct branch *branch, const struct manifest *m
 				"cannot use --env '%s': the source has no service '%s'", key,
 				service);
 	}
-	if (branch->options->env_files)
-		return features_require(branch->ctl, FEATURE_VALUES, "branch --env-file");
-	return branch->env.count ? features_require(branch->ctl, FEATURE_SHIP, "branch --env") : 0;
+	return 0;
 }
 
 /* A branch that is made again for newer data must not return to the values of its source. */

@@ -136,10 +136,8 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	if (options->from_standby)
-		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
-			       ?: restore_standby(ctl, migration.target.ns,
-						  migration.relocation.service, options->to,
-						  options->accept_loss);
+		return restore_standby(ctl, migration.target.ns, migration.relocation.service,
+				       options->to, options->accept_loss);
 	do
 		code = migrate(&migration);
 	while (waiting_repeats(ctl, &migration.waiting));

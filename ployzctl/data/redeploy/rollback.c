@@ -122,8 +122,6 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	if (options->current)
 		wanted[0] = REVISION_CURRENT;
 	code = session_open(ctl);
-	if (!code && options->with_data)
-		code = features_require(ctl, FEATURE_BRANCHES, "rollback --with-data");
 	if (code)
 		return code;
 	if (revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, &revisions, &failure) < 0)

@@ -86,7 +86,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 				"cannot take a snapshot of volume %s/%s: snapshot %s exists", ns,
 				*volume, wanted.name);
 	}
-	if (wanted.machine && snapshot_all_have(inventory->snapshot, FEATURE_FAILOVER)) {
+	if (wanted.machine) {
 		wanted.yields = ctl->schedule;
 		code = check_backups(ctl, ns, wanted.volumes);
 	}
@@ -256,8 +256,6 @@ int capture_target(struct ployzctl *ctl, const char *word, struct capture_reques
 	struct waiting waiting = { 0 };
 	int code = lookup_target(word, &ns, &volume) ?: session_open(ctl);
 
-	if (!code && capture.rate)
-		code = features_require(ctl, FEATURE_REGIONS, "volume standby --rate");
 	if (code)
 		return code;
 	do

@@ -84,10 +84,8 @@ int ns_rm_all(struct ployzctl *ctl, char *ns, enum ns_rm_kind kind)
 	_cleanup_free_ char *question = xasprintf("R%s, and delete the data for good?", what + 1);
 	struct submitted services = { .succeeded = true };
 	const struct snapshot_head *at;
-	int code = features_require(ctl, FEATURE_VOLUMES, "ns rm --volumes");
+	int code = deletion_find(&deletion);
 
-	if (!code)
-		code = deletion_find(&deletion);
 	if (!code)
 		code = lookup_check_namespace(&deletion.inventory, ns);
 	if (code)

@@ -98,8 +98,7 @@ static int refresh_all(struct ployzctl *ctl, struct capture_request capture)
 	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int first = session_open(ctl)
-			    ?: features_require(ctl, FEATURE_FAILOVER, "volume standby --all");
+	int first = session_open(ctl);
 
 	if (first)
 		return first;

@@ -389,8 +389,6 @@ int verb_logs(struct ployzctl *ctl, const struct command *command)
 		code = read_tail(&logs.query) ?: read_times(&logs.query);
 	if (!code)
 		code = session_open(ctl);
-	if (!code && options->previous)
-		code = features_require(ctl, FEATURE_DAILY, "logs --previous");
 	if (!code)
 		code = find_outputs(&logs);
 	if (!code)

@@ -245,7 +245,7 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	const char *ns = target.ns;
 
 	if (!code)
-		code = session_open(ctl) ?: features_require(ctl, FEATURE_DAILY, "top");
+		code = session_open(ctl);
 	if (code)
 		return code;
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)

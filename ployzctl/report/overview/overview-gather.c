@@ -63,7 +63,7 @@ static int read_traffic(const struct status *status, const char *ns, struct over
 	for (size_t i = 0; i < status->n_routes; i++)
 		if (status->routes[i].list)
 			strv_push(&gateways, xstrdup(status->routes[i].machine));
-	if (!gateways || !snapshot_none_lacks(status->snapshot, FEATURE_TRAFFIC))
+	if (!gateways)
 		return 0;
 	if (ns)
 		strv_push(&ret->namespaces, xstrdup(ns));

@@ -279,10 +279,8 @@ static int gather_risk(struct ployzctl *ctl, _unused_ char *const *arguments, js
 		       struct failure *failure)
 {
 	_cleanup_(risk_freep) struct risk *risk = NULL;
-	int r = features_check(ctl, FEATURE_RECOVERY, "plan a recovery", failure);
+	const int r = risk_gather(ctl, &(struct risk_request){ .machines = NULL }, &risk, failure);
 
-	if (r == 0)
-		r = risk_gather(ctl, &(struct risk_request){ .machines = NULL }, &risk, failure);
 	if (r == 0)
 		*ret = codec_encode(&risk_schema, risk);
 	return r;

@@ -1,7 +1,6 @@
 /* Passes the state of the cluster that grants every request to placerd's planner. */
 #include "tests/lib/operations/cluster.h"
 
-#include "lib/base/feature.h"
 #include "placerd/planner/planner.h"
 
 #define MEMORY_BYTES (4ull << 30)
@@ -33,8 +32,7 @@ static struct machine_view observe(const struct cluster *cluster,
 			   .instances = machine->state->instances,
 			   .n_instances = machine->state->n_instances,
 			   .images = machine->state->images,
-			   .n_images = machine->state->n_images,
-			   .features = (char **)features_supported },
+			   .n_images = machine->state->n_images },
 		.copies = machine_copies(cluster, machine, ns),
 	};
 	if (machine->lost)

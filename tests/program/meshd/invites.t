@@ -112,19 +112,16 @@ admit mhhhhhhhhhhh later "$(guest key)"
 is "$(json 'join " ", map { $_->{id} } grep { $_->{seat} } @{$j->{ok}{members}}')" "$machine" \
 	'a new machine is told where the store is, whatever the records say'
 
-# --- a machine that lacks a feature; the simulated machines report none
-as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1,"features":["secret-seal"]}' any >/dev/null
+# --- a machine with an older version
 invite
 key=$(guest key)
+for version in '"0.5.0"' null; do
+	run as meshd request "ployz.v1.$machine.meshd.admit" "$(guest admit "$guest_secret" "$invite" "$fingerprint" mooooooooooo older "$key" |
+		sed "s/\"version\":\"[^\"]*\"/\"version\":$version/")" 20
+	like "$out" '"REFUSED".*its version of Ployz is older than' "a machine with version $version is refused"
+done
 admit mooooooooooo older "$key"
-like "$out" '"REFUSED".*it lacks feature secret-seal, which namespace shop uses' 'a machine that lacks a feature in use is refused'
-as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":2}' any >/dev/null
-as leased append ployz.v1.intent.gateway.trust '{"networks":["192.0.2.1"]}' any >/dev/null
-admit mooooooooooo older "$key"
-like "$out" '"REFUSED".*it lacks feature edge, which .route trust. uses' 'also if the trusted proxies need it'
-as leased append ployz.v1.intent.gateway.trust '{}' any >/dev/null
-admit mooooooooooo older "$key"
-like "$out" '"ok":.*"id":"mooooooooooo"' 'the same token admits it when no namespace uses the feature'
+like "$out" '"ok":.*"id":"mooooooooooo"' 'the same token admits it after its upgrade'
 
 # --- revoked tokens
 ctl token rm "$invite"

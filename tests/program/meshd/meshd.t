@@ -151,8 +151,8 @@ like "$out" "\"machine\":\"$machine\"" 'that it has claimed'
 run as operator last PLOYZ_INTENT ployz.v1.intent.region.default
 like "$out" '"role":"compute"' 'the region has a role'
 run as operator last PLOYZ_FACTS "ployz.v1.facts.$machine"
-like "$out" "\"version\":\"[0-9.]+\",\"features\":\[\"secret-seal\"[^]]*\],\"arch\":\"$(uname -m)\"" \
-	'its facts: version, features and architecture'
+like "$out" "\"version\":\"[0-9.]+\",\"arch\":\"$(uname -m)\"" \
+	'its facts: version and architecture'
 like "$out" "\"cpus\":$(nproc)" 'cpus'
 like "$out" '"memory":' 'memory'
 like "$out" '"generation":1' 'and generation'

@@ -20,25 +20,25 @@ at_least() {
 
 # --- answers and entries: the transcripts of all verbs that use a cluster
 
-# A verb stops early if it cannot find a machine, an instance or a feature. Each line is a transcript and the fields
+# A verb stops early if it cannot find a machine or an instance. Each line is a transcript and the fields
 # that stay as they are in it.
-ties='deploy features member.name machine instance instance.id id'
+ties='deploy member.name machine instance instance.id id'
 cat >"$work/replays" <<END
-deploy deploy features member.name progress.machine progress.instance
-cluster deploy features member.name
+deploy deploy member.name progress.machine progress.instance
+cluster deploy member.name
 drain $ties
-heal deploy features machine member.id
-standby deploy features machine member.id service
+heal deploy machine member.id
+standby deploy machine member.id service
 data $ties
 volume $ties
-gateway deploy features member.name
-trace deploy features member.name member.id machine instance instance.id namespace key host path service name
-monitor deploy features
+gateway deploy member.name
+trace deploy member.name member.id machine instance instance.id namespace key host path service name
+monitor deploy
 traffic $ties namespace key service port name
-describe deploy features machine member.id
-streams deploy features member.name
-commands deploy features
-access deploy features
+describe deploy machine member.id
+streams deploy member.name
+commands deploy
+access deploy
 outage
 namesakes
 END
@@ -98,8 +98,7 @@ same_manifest() {
 printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
 append intent.member.m1 "$(echo 'intent.member.m1 {"id":"m1","name":"box","life_cycle":"active","region":"home"}' |
 	poison "$seed" region)" >/dev/null
-append facts.m1 '{"machine":"m1","features":['"$(sed -n 's/^FEATURE(.*, \(".*"\))$/\1/p' lib/base/features.def |
-	paste -s -d ,)"']}' >/dev/null
+append facts.m1 '{"machine":"m1"}' >/dev/null
 append intent.region.home '{"name":"home","role":"compute"}' >/dev/null
 echo '{"ok":{"engine":true,"arch":"x86_64","disk":100,"disk_free":50,
 	"instances":[{"id":"a","namespace":"shop","service":"web","slot":0,"deploy":"d1","state":"ready"}]}}' >"$work/list.json"

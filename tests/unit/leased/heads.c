@@ -206,8 +206,6 @@ static void test_held_jobs(void)
 		timetable_take_head(&timetable, "shop", head);
 		is_int(timetable_is_paused(map_get(&timetable.rows, "shop/report")), rows[i].paused,
 		       rows[i].name);
-		is_int(strv_contains(head->features, "offsite"), rows[i].paused,
-		       "a head with held jobs needs the feature");
 	}
 }
 

@@ -1,5 +1,6 @@
-/* Tests how a release stores the derived keys and the unknown keys of its manifest. */
-#include "lib/model/manifest/derived.h"
+/* Tests how a release is read that has derived keys beside its manifest, or keys of a later
+ * version. */
+#include "lib/model/model.h"
 
 #include "tests/lib/parsed.h"
 
@@ -7,10 +8,7 @@
 #define ROUTE(keys) "{'http':{'port':'p','hosts':['a.test'],'path':'/'" keys "}}"
 #define PLAIN ",'ready':{},'routes':[" ROUTE("") "," ROUTE("") "]"
 #define WHOLE ",'ready':{'fail_fast':true},'routes':[" ROUTE("") "," ROUTE(",'sticky':true") "]"
-#define NO_LABEL ",'ready':{'fail_fast':true},'routes':[" ROUTE("") "," ROUTE("") "]"
-#define NAMES "['web.ready.fail_fast','web.routes.http.sticky']"
 #define BOTH "{'web':{'ready.fail_fast':true,'routes.1.http.sticky':true}}"
-#define FIRST "{'web':{'ready.fail_fast':true}}"
 
 static json_t *json_of(const char *quoted)
 {
@@ -29,94 +27,53 @@ static void is_json(const json_t *got, const char *wanted, const char *name)
 	is(a, b, name);
 }
 
-static struct manifest *requested(const char *keys, const char *names)
-{
-	_cleanup_(plan_request_freep) struct plan_request *request =
-		parsed(&plan_request_schema, "{'manifest':" MANIFEST ",'derived':%s}", keys, names);
-
-	return codec_copy(&manifest_schema, request->manifest);
-}
-
 static void test_release(void)
 {
-	_cleanup_(manifest_freep) struct manifest *whole = requested(WHOLE, NAMES),
-						  *plain = requested(PLAIN, "null");
-	const struct release release = { .ns = whole->ns, .manifest = whole };
-	_cleanup_json_ json_t *stored = codec_encode(&release_schema, &release),
-			      *old = codec_encode(&manifest_schema, plain);
-	_cleanup_free_ char *hash = manifest_hash(whole), *old_hash = manifest_hash(plain),
-			    *whole_hash = manifest_whole_hash(whole), *text = json_text(stored);
-	_cleanup_(release_freep) struct release *read = parsed(&release_schema, "%s", text);
+	_cleanup_(manifest_freep) struct manifest *whole =
+		parsed(&manifest_schema, MANIFEST, WHOLE);
+	_cleanup_(manifest_freep) struct manifest *plain =
+		parsed(&manifest_schema, MANIFEST, PLAIN);
+	_cleanup_free_ char *stored = codec_print(&manifest_schema, plain);
+	_cleanup_(release_freep) struct release *read = parsed(
+		&release_schema, "{'namespace':'shop','manifest':%s,'derived':" BOTH "}", stored);
+	_cleanup_free_ char *text = codec_print(&release_schema, read);
+	_cleanup_(release_freep) struct release *saved = parsed(&release_schema, "%s", text);
+	_cleanup_free_ char *of_whole = manifest_hash(whole), *of_plain = manifest_hash(plain);
+	_cleanup_free_ char *merged = manifest_hash(read->manifest),
+			    *merged_again = manifest_hash(saved->manifest);
+	_cleanup_free_ char *in_head = release_manifest_hash(read),
+			    *in_head_again = release_manifest_hash(saved);
+	_cleanup_free_ char *of_new = release_manifest_hash(&(struct release){ .manifest = whole });
 
-	ok(json_equal(json_object_get(stored, "manifest"), old),
-	   "the stored manifest lacks the keys");
-	is_json(json_object_get(stored, "derived"), BOTH, "they are beside it");
-	is(hash, old_hash, "a released client computes the hash of the head");
-	ok(!streq(whole_hash, hash), "the hash of a plan covers them");
-	ok(read->manifest->services[0].ready->fail_fast && derived_equal(read->manifest, whole),
-	   "a reader gets them back");
-	ok(derived_drop(whole, FEATURE_EDGE) &&
-		   !whole->services[0].routes[1].http->options.sticky &&
-		   whole->services[0].ready->fail_fast,
-	   "the keys of one feature can be dropped");
+	is(merged, of_whole, "a reader gets the keys in the manifest");
+	is(in_head, of_plain, "its head has the hash of the manifest without them");
+	is(merged_again, of_whole, "a backup of the release keeps the keys");
+	is(in_head_again, of_plain, "  and that hash");
+	is(of_new, of_whole, "the head of a new release has the hash of all keys");
 }
 
-static void test_choice(void)
+static void test_request(void)
 {
 	static const struct {
-		const char *name, *keys, *names, *chosen;
+		const char *more, *forwarded;
+		bool ignores;
 	} rows[] = {
-		{ "this client names them", WHOLE, NAMES, BOTH },
-		{ "the user has written them", WHOLE, "[]", "null" },
-		{ "the user has turned them off", PLAIN, "[]", "null" },
-		{ "other keys cannot be hidden", WHOLE, "['web.image','web','','.']", "null" },
-		{ "a released client restarts", PLAIN, "null", BOTH },
-		{ "it scales", PLAIN ",'replicas':3", "null", BOTH },
-		{ "it changes another key", PLAIN ",'user':'1'", "null", BOTH },
-		{ "it changes the routes", ",'ready':{}", "null", FIRST },
-		{ "0.3.0 translates the same file", WHOLE, "null", BOTH },
-		{ "it translates a changed one", WHOLE ",'user':'1'", "null", BOTH },
-		{ "the file has lost a label", NO_LABEL, "null", FIRST },
+		{ "", "null", true },
+		{ ",'derived':[]", "[]", false },
+		{ ",'derived':['web.ready.fail_fast']", "[]", false },
 	};
-	_cleanup_(manifest_freep) struct manifest *committed = requested(WHOLE, NAMES);
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_(manifest_freep) struct manifest *manifest =
-			requested(rows[i].keys, rows[i].names);
-		_cleanup_json_ json_t *chosen = derived_choose(manifest, committed),
-				      *applied = NULL;
+		_cleanup_(plan_request_freep) struct plan_request *request = parsed(
+			&plan_request_schema, "{'manifest':" MANIFEST "%s}", WHOLE, rows[i].more);
+		_cleanup_(plan_request_freep) struct plan_request *copy =
+			codec_copy(&plan_request_schema, request);
+		_cleanup_json_ json_t *json = codec_encode(&plan_request_schema, copy);
 
-		is_json(chosen, rows[i].chosen, rows[i].name);
-		derived_apply(manifest, chosen);
-		applied = derived_values(manifest);
-		is_json(applied, rows[i].chosen, "  and the manifest gets these");
-	}
-}
-
-static void test_later_feature(void)
-{
-	static const struct {
-		const char *name, *keys, *names, *chosen;
-	} rows[] = {
-		{ "0.4.0 keeps a key that it does not know", NO_LABEL, "['web.ready.fail_fast']",
-		  "{'web':{'ready.fail_fast':true,'overlap':'http'}}" },
-		{ "  unless its basis has changed", ",'ready':{'fail_fast':true}",
-		  "['web.ready.fail_fast']", FIRST },
-		{ "a written key stays as it is", NO_LABEL ",'overlap':'stateless'",
-		  "['web.ready.fail_fast']", FIRST },
-		{ "this client has omitted it", NO_LABEL ",'remembered':{'format':'1'}",
-		  "['web.remembered']", "{'web':{'remembered':{'format':'1'}}}" },
-		{ "a manifest inherits nothing", NO_LABEL, "[]", "null" },
-	};
-	_cleanup_(manifest_freep) struct manifest *committed =
-		requested(NO_LABEL ",'overlap':'http'", "['web.ready.fail_fast','web.overlap']");
-
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_(manifest_freep) struct manifest *manifest =
-			requested(rows[i].keys, rows[i].names);
-		_cleanup_json_ json_t *chosen = derived_choose(manifest, committed);
-
-		is_json(chosen, rows[i].chosen, rows[i].name);
+		is_int(request->manifest->ignores_own_values, rows[i].ignores,
+		       "a client without `derived` ignores the values of a branch");
+		is_json(json_object_get(json, "derived"), rows[i].forwarded,
+			"  which leased passes on");
 	}
 }
 
@@ -139,7 +96,6 @@ static void test_unknown(void)
 		STORED("", ",'routes':[" ROUTE(",'tls':{'secret':'s'," LATER "}") "]") "}",
 		STORED("", ",'env':{'A.B':{'secret':'s'," LATER "}}") "}",
 		STORED("", ",'files':{'/a.txt':{'text':'t'," LATER "}}") "}",
-		STORED("", "") ",'derived':{'web':{" LATER "}}}",
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -164,8 +120,7 @@ static void test_unknown(void)
 int main(void)
 {
 	test_release();
-	test_choice();
-	test_later_feature();
+	test_request();
 	test_unknown();
 	return tap_done();
 }

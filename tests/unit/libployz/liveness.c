@@ -5,8 +5,7 @@
 #include "tests/tap.h"
 
 /* Machine `a` asks about machine `z`. Each word of `mesh` is a member: its letter, `:` if its meshd
- * answers on the bus, `!` if not or `~` if it is too old to be asked, and the machines whose echoes
- * it gets. */
+ * answers on the bus, `!` if not, and the machines whose echoes it gets. */
 static const struct {
 	const char *name, *mesh, *asked, *verdict;
 } rows[] = {
@@ -18,9 +17,6 @@ static const struct {
 	  "alive: its meshd answers" },
 	{ "a witness answers echoes only", "a:b b!az z!b", "a b",
 	  "unknown: machine b may still reach it, and meshd there does not answer" },
-	{ "an older meshd is not asked, and one report is not enough", "a:b b~az z!b", "a",
-	  "unknown: machine b may still reach it, and meshd there cannot be asked before its "
-	  "upgrade" },
 	{ "a silent witness outweighs a majority", "a:bcd b:acd c:abd d!abcz z!d", "a b c d",
 	  "unknown: machine d may still reach it, and meshd there does not answer" },
 	{ "a witness that only another one reaches is asked", "a:b b:ac c:bz z!c", "a b c z",
@@ -97,11 +93,8 @@ int main(void)
 		_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = "a" };
 		_cleanup_free_ char *asked = NULL, *verdict = NULL;
 
-		for (char **word = words; *word; word++) {
+		for (char **word = words; *word; word++)
 			strv_push(&witnesses.members, xstrndup(*word, 1));
-			if ((*word)[1] == '~')
-				strv_push(&witnesses.outdated, xstrndup(*word, 1));
-		}
 		while (ask_round(&witnesses, words))
 			continue;
 		asked = strv_join(witnesses.asked, " ");

@@ -95,6 +95,7 @@ static void test_admit(void)
 			.public_key = (char *)KEY,
 		};
 		struct admit_request request = {
+			.version = (char *)version_current,
 			.invite = (char *)"i1",
 			.fingerprint = (char *)CLUSTER,
 			.machine = (char *)rows[i].asks,
@@ -156,6 +157,7 @@ static void test_cluster(void)
 {
 	struct guest guest = guest_of_token();
 	struct admit_request request = {
+		.version = (char *)version_current,
 		.invite = (char *)"i1",
 		.fingerprint = (char *)"ff",
 		.machine = (char *)"ma",

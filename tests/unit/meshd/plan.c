@@ -257,23 +257,6 @@ static void test_facts(void)
 	}
 }
 
-/* An upgrade may add features without changing the version. */
-static void test_features(void)
-{
-	struct plan_machine later = machine;
-	_cleanup_free_ char *first_why = NULL, *why = NULL, *less_why = NULL;
-	_cleanup_(machine_facts_freep) struct machine_facts *first =
-		plan_facts(NULL, &machine, &first_why);
-	_cleanup_(machine_facts_freep) struct machine_facts *more = NULL, *less = NULL;
-
-	later.features = (char *[]){ "a", "b", NULL };
-	more = plan_facts(first, &later, &why);
-	is(why, "features a, b", "new features are recorded");
-	later.features = (char *[]){ "a", NULL };
-	less = plan_facts(more, &later, &less_why);
-	is_int((long long)strv_count(less->features), 1, "a downgrade removes one");
-}
-
 /* A machine gets a mesh, and its addresses change. */
 static void test_mesh(void)
 {
@@ -374,7 +357,6 @@ int main(void)
 	test_member();
 	test_mesh();
 	test_facts();
-	test_features();
 	test_servers();
 	test_room();
 	return tap_done();

@@ -26,11 +26,6 @@ static void finished(struct world *world)
 	world->probes[0]->instances[0].finished = true;
 }
 
-static void older_machine(struct world *world)
-{
-	strv_push(&world->probes[0]->features, xstrdup(feature_name(FEATURE_FENCING)));
-}
-
 static void add_volume(struct world *world, const char *image, const char *path)
 {
 	struct probe *probe = world->probes[0];
@@ -82,8 +77,6 @@ static const struct row rows[] = {
 	{ ROW("it has finished", "m1", APP(",'may_finish':true"), RUNS,
 	      APP(",'may_finish':true" CHANGED), "app.0"),
 	  .edit = finished },
-	{ ROW("its machine has an older version", "m1", APP(""), RUNS, APP(CHANGED), "app.0"),
-	  .edit = older_machine },
 	{ ROW("the network changes", "m1", APP(""), RUNS, APP(",'network':'internal'"), "app.0") },
 	{ ROW("the service runs once", "m1", APP(""), RUNS, APP(",'once':true"), "app.0") },
 

@@ -24,8 +24,7 @@ static void check(const struct words *options, const char *const *input, struct 
 				       .head = word(options, "new") ? NULL : &head };
 
 	plan->ns = xstrdup("pr");
-	if (word(options, "current"))
-		manifest->derived = xcalloc(1, sizeof(*manifest->derived));
+	manifest->ignores_own_values = !word(options, "current");
 	branch_values_check_env(&(struct planning){ .input = &in, .plan = plan });
 	branch_values_check_secrets(plan, &in);
 	for (size_t i = 0; i < plan->n_refusals; i++)

@@ -135,13 +135,6 @@ static const struct row rows[] = {
 	{ ROW("a volume of the image", "m1", DATA("db", "", "colocated"), RUNS,
 	      "{'restart':['db']}", "replace db.0 m1\nvolume data m1\n" UNMOUNTED "needs m1"),
 	  .edit = declare },
-	{ ROW("one on an older machine", "m1 feature=daily", DATA("db", "", "colocated"), RUNS,
-	      "{'restart':['db']}",
-	      "replace db.0 m1\nvolume data m1\n" UNMOUNTED
-	      "warning: service db loses the data in its "
-	      "image's VOLUME on machine m1, which has an older version; upgrade that machine "
-	      "first\nneeds m1"),
-	  .edit = declare },
 	{ ROW("its data is inherited", "m1", ONE("db", ""), RUNS, "{'restart':['db']}",
 	      "replace db.0 m1 stop-first\nneeds m1"),
 	  .edit = write_data },

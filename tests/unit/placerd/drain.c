@@ -79,9 +79,6 @@ static const struct row drains[] = {
 	      "read: machine m1 did not answer => start machine m1; if it is lost with its data, "
 	      "run `ployzctl machine rm m1 --force`\nstart web.0 m2\nvolume data m1\n" LEFT(
 		      "did not answer", "web") "needs m2") },
-	{ ROW("an older machine pulls an image that only the dead one had",
-	      "m1 unreachable; m2 image=web:1@ feature=old", WEB(""), "web.0@m1", DRAIN,
-	      "start web.0 m2\n" LEFT("did not answer", "web") "needs m2") },
 	{ ROW("no room for the second", "m1; m2 mem=3G", WEB(",'replicas':2" MEMORY("2G")),
 	      "web.0@m1=ready web.1@m1=ready", DRAIN,
 	      "replace web.0 m2 from m1\nkeep web.1 m1: no machine is eligible (m1: it is "

@@ -8,12 +8,6 @@
 #define DB_MOVES "replace db.0 m2 from m1 stop-first\n" DATA_MOVES
 #define REFUSED(what) "refused: cannot migrate shop/" what " to m2: "
 #define SHOW " => run `ployzctl ns show shop` to list its services and slots\n"
-#define UPGRADE(machine)                                                                          \
-	"a migration needs feature volumes, which machine " machine " lacks => run `ployzctl "    \
-	"upgrade run " machine                                                                    \
-	"` (add `--package FILE` unless apt has the new version), or `systemctl restart "         \
-	"ployz.target` on a machine that already has the new package, one machine at a time and " \
-	"only while `ployzctl upgrade plan` finds no problem\n"
 /* a and b share x, b and c share y, and d has a volume of its own. */
 #define CHAIN(a, c)                                                                                          \
 	SHOP(SERVICE("a", MOUNTS("x") a) "," SERVICE(                                                        \
@@ -171,10 +165,6 @@ static const struct row rows[] = {
 			    "machine "
 			    "m1; if it is lost with its data, run `ployzctl machine rm m1 "
 			    "--force`\n") },
-	{ ROW("an older target", "m1; m2 feature=old", DB_WEB("", ""), RUNS, TO_M2("db"),
-	      REFUSED("db") UPGRADE("m2")) },
-	{ ROW("an older source", "m1 feature=old; m2", DB_WEB("", ""), RUNS, TO_M2("db"),
-	      REFUSED("db") UPGRADE("m1")) },
 	{ ROW("a volume that was removed", "m2", DB_WEB("", ""), RUNS, TO_M2("db"),
 	      REFUSED("db") "volume data has been removed => run `ployzctl rollback shop --to 3` "
 			    "to "

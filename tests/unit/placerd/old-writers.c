@@ -9,8 +9,7 @@
 #define WORKER(image) ",'worker':{'image':'" image "'}"
 #define JOB(image) ",'worker':{'image':'" image "','schedule':{'every':'1h'}}"
 #define BOTH "db.0@m1=ready worker.0@m2=ready"
-#define NEW " feature=healing feature=health feature=jobs feature=schedules"
-#define MACHINES "m1" NEW "; m2" NEW
+#define MACHINES "m1; m2"
 #define KILLED "old-instances-killed shop: "
 
 /* What a row changes in the rollback with data, or in the worker's instance. */
@@ -51,12 +50,6 @@ static const struct {
 	{ { ROW("an instance that an earlier deploy has left is named", MACHINES, SHOP(""),
 		"db.0@m1=ready", SHOP(""), "db " KILLED "db, left; ") },
 	  LEFT_OVER },
-	{ { ROW("with a machine that cannot kill it", "m1" NEW "; m2", SHOP(""), "db.0@m1=ready",
-		SHOP(""), "db " KILLED "db, left, older machine m2; ") },
-	  LEFT_OVER },
-	{ { ROW("an older machine can kill the others", "m1; m2", SHOP(WORKER("w:2")), BOTH,
-		SHOP(""), "db worker " KILLED "db, worker; ") },
-	  PLAIN },
 	{ { ROW("other namespaces are not concerned", MACHINES, SHOP(""), "db.0@m1=ready", SHOP(""),
 		"db " KILLED "db; ") },
 	  OTHER_NAMESPACE },
@@ -119,7 +112,6 @@ static char *summary(const struct plan *plan)
 			continue;
 		strbuf_printf(&text, "%s %s", warning->kind, warning->object);
 		add_between(&text, ": ", warning->what, "old instances of ", " get at most 10 s");
-		add_between(&text, ", older ", warning->what, "older version on ", " lets");
 		strbuf_puts(&text, "; ");
 	}
 	return strbuf_steal(&text);

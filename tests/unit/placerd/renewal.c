@@ -11,14 +11,13 @@
 	NS "{'db':{'image':'web:1','replicas':0,'mounts':[{'volume':'data','target':'/data'}]}}," \
 	   "'volumes':{'data':{" SNAPSHOT "}}}"
 #define BUILT IMAGE_BUILT "shop/db"
-#define NEW " feature=branches"
 
 static const struct row rows[] = {
-	{ ROW("a btrfs volume goes to a machine with a pool", "m1" NEW "; m2 pool" NEW, NULL, NULL,
+	{ ROW("a btrfs volume goes to a machine with a pool", "m1; m2 pool", NULL, NULL,
 	      DB("web:1", BTRFS),
 	      "start db.0 m2: new service; the only eligible machine; new volume data\n"
 	      "volume data m2 new\n") },
-	{ ROW("a new driver replaces the slot", "m1 pool" NEW, DB("web:1", ""), "db.0@m1=ready",
+	{ ROW("a new driver replaces the slot", "m1 pool", DB("web:1", ""), "db.0@m1=ready",
 	      DB("web:1", BTRFS),
 	      "replace db.0 m1 stop-first: volume data is converted to the driver btrfs\n"
 	      "volume data m1\n") },
@@ -31,30 +30,23 @@ static const struct {
 	struct row row; /* `expected` is a part of the first refusal, or NULL */
 	bool snapshot;
 } cases[] = {
-	{ { ROW("a change takes a snapshot", "m1" NEW, DB("web:1", SNAPSHOT), "db.0@m1=ready",
+	{ { ROW("a change takes a snapshot", "m1", DB("web:1", SNAPSHOT), "db.0@m1=ready",
 		DB("web:2", SNAPSHOT), NULL) },
 	  true },
-	{ { ROW("the removal of the key takes none", "m1" NEW, DB("web:1", SNAPSHOT),
-		"db.0@m1=ready", DB("web:2", ""), NULL) },
+	{ { ROW("the removal of the key takes none", "m1", DB("web:1", SNAPSHOT), "db.0@m1=ready",
+		DB("web:2", ""), NULL) },
 	  false },
-	{ { ROW("no change takes none", "m1" NEW, DB("web:1", SNAPSHOT), "db.0@m1=ready",
+	{ { ROW("no change takes none", "m1", DB("web:1", SNAPSHOT), "db.0@m1=ready",
 		DB("web:1", SNAPSHOT), NULL) },
 	  false },
-	{ { ROW("a scale takes none", "m1" NEW "; volume data=m1; pin db=id-web:1", IDLE, "",
+	{ { ROW("a scale takes none", "m1; volume data=m1; pin db=id-web:1", IDLE, "",
 		DB("web:1", SNAPSHOT), NULL) },
 	  false },
-	{ { ROW("unless it starts another image",
-		"m1 image=web:1@new" NEW "; volume data=m1; pin db=new", IDLE, "",
-		DB("web:1", SNAPSHOT), NULL) },
+	{ { ROW("unless it starts another image", "m1 image=web:1@new; volume data=m1; pin db=new",
+		IDLE, "", DB("web:1", SNAPSHOT), NULL) },
 	  true },
-	{ { ROW("a new volume has none", "m1" NEW, NULL, NULL, DB("web:1", SNAPSHOT), NULL) },
-	  false },
-	{ { ROW("an older machine refuses the key", "m1", NULL, NULL, DB("web:1", SNAPSHOT),
-		"feature branches") },
-	  false },
-	{ { ROW("and the driver", "m1 pool", NULL, NULL, DB("web:1", BTRFS), "feature branches") },
-	  false },
-	{ { ROW("a machine without a pool is refused", "m1" NEW, NULL, NULL, DB("web:1", BTRFS),
+	{ { ROW("a new volume has none", "m1", NULL, NULL, DB("web:1", SNAPSHOT), NULL) }, false },
+	{ { ROW("a machine without a pool is refused", "m1", NULL, NULL, DB("web:1", BTRFS),
 		"no pool") },
 	  false },
 };

@@ -51,7 +51,6 @@ static const struct rerun_row {
 	{ "unless that goes back too", WITH_KV(ONCE NEEDS("kv")), KEPT " kv.0@m1", "both", "replace" REPEATED },
 	{ "one that has been left out is not replaced", APP(ONCE), KEPT, "skipped", "keep; listed" NAMED },
 	{ "it initialises an empty volume", ALONE(ONCE), "app.0@m1", "empty ran=5", "start; service-runs-again" },
-	{ "an older agentd would run it", APP(ONCE), LOST, "ran=5 old", "start; service-runs-again" },
 	{ "it prepares the host path of another machine", ALONE(ONCE), "app.0@m1", "ran=5 path leave", "start creates; service-runs-again" },
 
 	{ "it runs if its dependency has no volume and was lost", BROKER(ONCE), KEPT " mq.0@m1", "ran=5", "replace" REPEATED },
@@ -135,8 +134,6 @@ static void edit(struct rerun_case *c, const char *word, int64_t number)
 		c->input.failover = NULL;
 	if (streq(word, "leave"))
 		c->terms->leave_paths = true;
-	if (streq(word, "old"))
-		c->world.probes[1]->features = strv_split("volumes compose", " ");
 	if (streq(word, "pinned")) {
 		c->input.manifest = c->adapted = codec_copy(&manifest_schema, c->world.before);
 		c->world.before->services->placement.machines = strv_split("m1", " ");

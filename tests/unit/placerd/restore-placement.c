@@ -8,8 +8,7 @@
 #define MACHINES 3
 #define VOLUME_BYTES (1ll << 30)
 
-#define HAS " feature=compose feature=offsite feature=branches"
-#define WORLD(m2, m3) "m1 unreachable; m2" HAS m2 "; m3" HAS m3
+#define WORLD(m2, m3) "m1 unreachable; m2" m2 "; m3" m3
 #define MOUNT(volume) "{'volume':'" volume "','target':'/" volume "'}"
 #define SHOP(services, volumes) \
 	"{'namespace':'shop','services':{" services "},'volumes':{" volumes "}}"

@@ -59,7 +59,6 @@ static const struct row copies[] = {
 	      CHECK, "m1 > m3;"),
 	  of_one_gib },
 	{ ROW("nor a silent machine", THREE " unreachable", WEB(""), RUNS, CHECK, "m1 > m2;") },
-	{ ROW("an older machine prevents spares", THREE " feature=old", WEB(""), RUNS, CHECK, "") },
 	{ ROW("a heal replaces the spare that it uses", "m1 unreachable; m2; m3" LACKS, WEB(NEVER),
 	      "web.0@m1", HEAL, "m2 > m3;") },
 	{ ROW("a draining machine is only a source", "m1 life=draining; m2" LACKS "; m3" LACKS,

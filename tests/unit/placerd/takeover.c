@@ -91,7 +91,6 @@ static void try_takeover(const struct takeover_row *row)
 		see_image(world.probes[i], "web:1", "id-web:1");
 		strv_push(&world.probes[i]->gateway_https, xstrdup("*:443"));
 		world.probes[i]->passes_https = strstr(row->name, "fallback");
-		strv_push(&world.probes[i]->features, xstrdup("tls"));
 	}
 	input = input_of(&world, manifest);
 	input.takeover = takeover;

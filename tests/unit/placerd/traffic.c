@@ -2,9 +2,8 @@
 #include "tests/lib/world.h"
 #include "tests/tap.h"
 
-#define ONE "m1 feature=regions; m2 feature=regions"
+#define ONE "m1; m2"
 #define TWO ONE " region=us"
-#define OLDER "m1 feature=regions; m2 region=us"
 #define WEB(keys) "{'namespace':'shop','services':{'web':{'image':'web:1','replicas':2" keys "}}}"
 #define PLAIN WEB("")
 #define ANY WEB(",'traffic':'any'")
@@ -17,8 +16,6 @@ static const struct row {
 	  .expected = "changes near traffic:any>near" },
 	{ "the next one", TWO, PLAIN, PLAIN, "same near", .was_near = true },
 	{ "one region has no change", ONE, PLAIN, PLAIN, .expected = "same near" },
-	{ "nor has a cluster with an older machine", OLDER, PLAIN, PLAIN, .expected = "same any" },
-	{ "which does not end it either", OLDER, PLAIN, PLAIN, "same near", .was_near = true },
 	{ "the key ends it", TWO, PLAIN, ANY, "changes any traffic:>any", .was_near = true },
 	{ "its removal has one line", TWO, ANY, PLAIN, .expected = "changes near traffic:any>" },
 	{ "a relocation does not begin it", TWO, PLAIN, PLAIN, "same any", .rebalance = true },

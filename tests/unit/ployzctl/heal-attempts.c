@@ -61,52 +61,9 @@ static void try_row(const struct row *row)
 	is(deploys.text, row->deploys, row->what);
 }
 
-static void try_plans(void)
-{
-	static const struct {
-		const char *what, *finished;
-		struct service service;
-		bool drains, keeps, wrong;
-	} plans[] = {
-		{ "a replica may move", .finished = "web.0" },
-		{ "not a finished one", .finished = "web.1", .wrong = true },
-		{ "nor a service that runs once", .service.once = true, .wrong = true },
-		{ "nor a bound one", .service.host_network = true, .wrong = true },
-		{ "which may stay", .service.host_network = true, .keeps = true },
-		{ "and moves in a drain", .service.host_network = true, .drains = true },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(plans); i++) {
-		struct service service = plans[i].service;
-		struct slot slots[] = { { .slot = 0, .instance = "web.0" },
-					{ .slot = 1, .instance = "web.1" } };
-		struct head_service committed = { .name = "web", .slots = slots, .n_slots = 2 };
-		struct plan_slot row = { .service = "web",
-					 .slot = 1,
-					 .action = plans[i].keeps ? SLOT_KEEP : SLOT_START };
-		struct manifest manifest = { .services = &service, .n_services = 1 };
-		struct drain drain = {
-			.relocation = { .heal = !plans[i].drains,
-					.from = (char *[]){ "m1", NULL },
-					.finished = (char *[]){ (char *)plans[i].finished, NULL } }
-		};
-		const struct drain_job job = {
-			.drain = &drain,
-			.head = &(struct head){ .services = &committed, .n_services = 1 },
-			.release = &(struct release){ .manifest = &manifest },
-			.plan = &(struct plan){ .slots = &row, .n_slots = 1 },
-		};
-
-		service.name = "web";
-		is(heal_attempts_find_wrong(&job) ?: "", plans[i].wrong ? "web" : "",
-		   plans[i].what);
-	}
-}
-
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_row(&rows[i]);
-	try_plans();
 	return tap_done();
 }

@@ -29,24 +29,12 @@ static const struct {
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL), MEMBER("c"), SIGNS_OWN("c", "c", 3) },
 	  "" },
 	{ "a key that was copied to another machine", { TWO_MACHINES, SIGNS("b", "root", 1) }, "" },
-	{ "another machine runs an older version",
-	  { TWO_MACHINES, OLD_FACTS("b") },
-	  "the cluster depends on the operator key of machine a: root on the other machines lacks "
-	  "its scopes; upgrade Ployz on machine b, and run `ployzctl doctor`\n" },
-	{ "the first machine runs an older version",
-	  { TWO_MACHINES, OLD_FACTS("a") },
-	  "the cluster may depend on one machine's operator key: no machine reports that it has "
-	  "one; upgrade Ployz on machine a, and run `ployzctl doctor`\n" },
 	{ "a secret on one machine",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL), SECRET(TO("a") "," TO("gone")) },
 	  "only machine a can decrypt secret shop/db; run `ployzctl secret seal`\n" },
 	{ "the command is not named for a machine without an operator",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL), MEMBER("c"), OLD_FACTS("c"), SECRET(TO("c")) },
-	  "only machine c can decrypt secret shop/db; run `ployzctl upgrade run c` (add `--package "
-	  "FILE` unless apt has the new version), or `systemctl restart ployz.target` on a machine "
-	  "that already has the new package, one machine at a time and only while `ployzctl "
-	  "upgrade plan` finds no problem; then on "
-	  "machine a, run `ployzctl secret seal`\n" },
+	  "only machine c can decrypt secret shop/db; on machine a, run `ployzctl secret seal`\n" },
 	{ "a secret that is sealed to a replaced key",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL),
 	    SECRET(TO("a") ",{'to':'b','public_key':'old','key':'k'}") },

@@ -41,8 +41,8 @@ static const struct row {
 	{ "no operator", "fff", ON(SLOT(0, "m1")), "", "1/1" },
 	{ "no store", "crr", ON(SLOT(0, "m1")), "", "0/1" },
 	{ "a silent machine", "srr", ON(SLOT(0, "m1")), "",
-	  "0/1 / " SILENT "start machine m1 or its agentd, or run `ployzctl machine drain m1` to "
-	  "replace the instance" },
+	  "0/1 / " SILENT
+	  "start machine m1 or its agentd; if it is dead, run `ployzctl failover m1`" },
 	{ "no machine to drain to", "sds", ON(SLOT(0, "m1")), "",
 	  "0/1 / " SILENT "start machine m1 or its agentd" },
 	{ "placement forbids the others", "srr", ON(SLOT(0, "m1")),
@@ -55,7 +55,7 @@ static const struct row {
 	  "not answer; start the container engine on machine m1" },
 	{ "no container", "nrr", ON(SLOT(0, "m1")), "",
 	  "0/1 / instance i0 of shop/db on machine m1 gone: its container no longer "
-	  "exists; " ROLLBACK "replace the instance" },
+	  "exists; run `ployzctl restart shop/db` to replace the instance" },
 	{ "a deploy has just replaced it", "nrr",
 	  ON(SLOT(0, "m1")) ",'open':{'deploy':'d','epoch':1}", "", "0/1" },
 	{ "a removed machine", "xrr", ON(SLOT(0, "m1")), "",
@@ -65,8 +65,8 @@ static const struct row {
 	  "adopt or remove the lost volume shop/data first" },
 	{ "its standby is offered instead", "xkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
 	  MOUNT ",'placement':{'machines':['m1']}",
-	  "0/1 / volume shop/data of shop/db lost: machine m1 was removed; " ADOPT_PINNED
-	  " / " REMOVED ADOPT_PINNED },
+	  "0/1 / volume shop/data of shop/db lost: machine m1 was removed; run `ployzctl failover "
+	  "m1` / " REMOVED "run `ployzctl failover m1`" },
 	{ "also after the removal of the record", "xkr", ON(SLOT(0, "m1")), MOUNT,
 	  "0/1 / " REMOVED ADOPT },
 	{ "and if the machine has lost the data", "nkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
@@ -90,7 +90,7 @@ static const struct row {
 	{ "too few slots", "rrr", ON(SLOT(0, "m1")), ",'replicas':3",
 	  "1/3 / service shop/db has only 1 of 3 replicas; " ROLLBACK "start the others" },
 	{ "a global service", "rrd", ON(SLOT(0, "m1")), GLOBAL,
-	  "1/2 / global service shop/db has no instance on machine m2; " ROLLBACK
+	  "1/2 / global service shop/db has no instance on machine m2; run `ployzctl heal` to "
 	  "start one, or to see why the machine cannot take it" },
 	{ "a global service with labels", "rrr", ON(SLOT(0, "m1")),
 	  GLOBAL ",'placement':{'labels':{'gpu':'yes'}}", "1/1" },
@@ -234,9 +234,7 @@ static char *problem_of(const char *instance)
 		      instance, "}]}");
 	struct member record = { .id = (char *)"m1", .life_cycle = MACHINE_ACTIVE },
 		      *member = &record;
-	struct machine_facts own = { .machine = record.id,
-				     .features = (char *[]){ (char *)"daily", NULL } },
-			     *facts = &own;
+	struct machine_facts own = { .machine = record.id }, *facts = &own;
 	const struct snapshot snapshot = {
 		.members = &member, .n_members = 1, .machine_facts = &facts, .n_machine_facts = 1
 	};

@@ -484,9 +484,7 @@ static const struct {
 	  "the store has "
 	  "no quorum; start the machines that `ployzctl quorum show` cannot reach, or run "
 	  "`ployzctl recover` if they are lost / " MIRRORS
-	  "run `ployzctl quorum show` to see which of its machines answer / machine m1 can reach "
-	  "only 2 of 4 other "
-	  "machines; run `ployzctl machine rtt m1`" },
+	  "run `ployzctl quorum show` to see which of its machines answer" },
 	{ "leases that the store does not serve", leases_leaderless, IDLE, FINE,
 	  "cannot read the leases: the store does not answer; run `ployzctl quorum show` to check "
 	  "the store" },
@@ -496,9 +494,6 @@ static const struct {
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
 	  "machine m1 cannot reach any other machine: it was removed from the cluster; run the "
 	  "command on a member" },
-	{ "a link that is cut", nothing, IDLE,
-	  "{\"problems\":[],\"mesh\":{\"machines\":2,\"reachable\":1}}",
-	  "machine m1 can reach only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
 	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
 	  I1 "gone: its machine was removed; add a machine that the service may use, or change its "
 	     "`placement`; then deploy namespace shop again" },
@@ -535,18 +530,15 @@ static const struct {
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
-	  I1
-	  "failed: it ended" LOGS
-	  ", then `ployzctl rollback shop --to 3` (the current revision) to replace the instance" },
+	  I1 "failed: it ended" LOGS ", then `ployzctl restart shop/web` to replace the instance" },
 	{ "one whose container was then removed", instance_failed_and_lost, IDLE, FINE,
-	  I1 "failed: it ended; run `ployzctl rollback shop --to 3` (the current revision) to "
+	  I1 "failed: it ended; run `ployzctl restart shop/web` to "
 	     "replace the instance" },
 	{ "an instance whose container is gone", instance_gone, IDLE, FINE,
-	  I1 "gone: no container; run `ployzctl rollback shop --to 3` (the current revision) to "
+	  I1 "gone: no container; run `ployzctl restart shop/web` to "
 	     "replace the instance" },
 	{ "an instance that is ready only in the facts", instance_absent, IDLE, FINE,
-	  I1 "gone: its container no longer exists; run `ployzctl rollback shop --to 3` (the "
-	     "current revision) to replace "
+	  I1 "gone: its container no longer exists; run `ployzctl restart shop/web` to replace "
 	     "the instance" },
 	{ "an instance whose engine is down, which explains its route", instance_unobserved, IDLE,
 	  FINE,
