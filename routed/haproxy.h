@@ -170,10 +170,13 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
 /* These functions append the rules of the frontend and the rules shared by all service backends. */
 void rules_render(struct strbuf *out, const struct render *render);
 void rules_render_service(struct strbuf *out, const struct render *render);
-/* Appends the rules that every backend for HTTP needs, also one that is not a service's. */
-void rules_render_uploads(struct strbuf *out);
 /* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
 bool rules_network_valid(const char *network);
+
+/* --- rules-uploads.c */
+
+/* Appends the rules that every backend for HTTP needs, also one that is not a service's. */
+void rules_render_uploads(struct strbuf *out);
 
 /* --- rules-visitor.c */
 
