@@ -183,9 +183,10 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 		struct failure *failure)
 {
 	_cleanup_free_ char *text = NULL;
+	size_t size = 0;
 	int r;
 
-	r = file_read(path, CONFIG_FILE_MAX, &text, NULL);
+	r = file_read(path, CONFIG_FILE_MAX, &text, &size);
 	if (r == -ENOENT)
 		return r;
 	if (r < 0) {
@@ -193,6 +194,10 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 			    strerror(-r));
 		return r;
 	}
+	if (strlen(text) != size)
+		return failure_set(failure, FAILURE_INVALID, "save it as UTF-8",
+				   "cannot read %s: it has zero bytes, like a file in UTF-16",
+				   path);
 	return config_parse(rows, config, path, text, shared, failure);
 }
 

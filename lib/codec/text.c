@@ -1,20 +1,24 @@
-/* Detects the encoding of a text file, and converts it to UTF-8 with line feeds. */
+/* Converts a text file to UTF-8 with line feeds. Only a byte order mark selects another encoding.
+ * iconv() would load modules from the host, which do not fit the C library of the client archive.
+ */
 #include "lib/codec/text.h"
 
+#include <byteswap.h>
 #include <ctype.h>
+#include <unistr.h>
 
 #include "lib/base/str.h"
 
 #define BOM "\xef\xbb\xbf"
-#define PROBED_BYTES 16
+
+static constexpr uint16_t MARK = 0xfeff;
 
 static size_t valid_size(const char *bytes, size_t size)
 {
-	size_t at = 0, length = 1;
+	const size_t length = strnlen(bytes, size);
+	const char *invalid = (const char *)u8_check((const uint8_t *)bytes, length);
 
-	for (; at < size && bytes[at] && length; at += length)
-		length = str_character((const unsigned char *)bytes + at, size - at);
-	return at;
+	return invalid ? (size_t)(invalid - bytes) : length;
 }
 
 bool text_is_valid(const char *bytes, size_t size)
@@ -22,104 +26,70 @@ bool text_is_valid(const char *bytes, size_t size)
 	return valid_size(bytes, size) == size;
 }
 
-/* Whether the file begins with ASCII in UTF-16; `zero` is the offset of the high bytes. */
-static bool alternates(const char *bytes, size_t size, size_t zero)
+/* Returns the bits of a code unit: 16 or 32 after such a byte order mark, and otherwise 8. */
+static unsigned unit_bits(const char *bytes, size_t size)
 {
-	for (size_t i = 0; i < MIN2(size, (size_t)PROBED_BYTES); i++) {
-		const unsigned char byte = (unsigned char)bytes[i];
-
-		if (i % 2 == zero ? byte != 0 : !isprint(byte) && !isspace(byte))
-			return false;
-	}
-	return size >= PROBED_BYTES / 2;
+	if (size >= 4 && (!memcmp(bytes, "\xff\xfe\0\0", 4) || !memcmp(bytes, "\0\0\xfe\xff", 4)))
+		return 32;
+	return size >= 2 && (!memcmp(bytes, "\xff\xfe", 2) || !memcmp(bytes, "\xfe\xff", 2)) ? 16
+											     : 8;
 }
 
-struct encoding {
-	size_t unit_bytes; /* 1 for UTF-8 */
-	bool big_endian;
-};
-
-static struct encoding encoding_of(const char *bytes, size_t size)
+/* Both change `units` to the byte order of this host, and return whether they are valid. */
+static bool from_utf16(uint16_t *units, size_t count, char *text, size_t *size)
 {
-	if (size < 2 || size % 2)
-		return (struct encoding){ 1, false };
-	if (size >= 4 && memcmp(bytes, "\xff\xfe\0\0", 4) == 0)
-		return (struct encoding){ 4, false };
-	if (size >= 4 && memcmp(bytes, "\0\0\xfe\xff", 4) == 0)
-		return (struct encoding){ 4, true };
-	if (memcmp(bytes, "\xff\xfe", 2) == 0 || alternates(bytes, size, 1))
-		return (struct encoding){ 2, false };
-	if (memcmp(bytes, "\xfe\xff", 2) == 0 || alternates(bytes, size, 0))
-		return (struct encoding){ 2, true };
-	return (struct encoding){ 1, false };
+	const bool swapped = units[0] != MARK;
+
+	for (size_t i = 0; swapped && i < count; i++)
+		units[i] = bswap_16(units[i]);
+	return u16_to_u8(units, count, (uint8_t *)text, size);
 }
 
-static uint32_t unit_at(const char *bytes, struct encoding encoding)
+static bool from_utf32(uint32_t *units, size_t count, char *text, size_t *size)
 {
-	uint32_t unit = 0;
+	const bool swapped = units[0] != MARK;
 
-	for (size_t i = 0; i < encoding.unit_bytes; i++)
-		unit = unit << 8 |
-		       (unsigned char)bytes[encoding.big_endian ? i : encoding.unit_bytes - 1 - i];
-	return unit;
+	for (size_t i = 0; swapped && i < count; i++)
+		units[i] = bswap_32(units[i]);
+	return u32_to_u8(units, count, (uint8_t *)text, size);
 }
 
-/* Returns the end of what it has written. */
-static char *put_utf8(char *out, uint32_t character)
-{
-	static const unsigned char FIRST[] = { 0, 0xc0, 0xe0, 0xf0 };
-	int more = (character >= 0x80) + (character >= 0x800) + (character >= 0x10000);
-
-	*out++ = (char)(FIRST[more] | character >> 6 * more);
-	while (more--)
-		*out++ = (char)(0x80 | (character >> 6 * more & 0x3f));
-	return out;
-}
-
-/* Returns the end of the UTF-8 in `out`, or NULL if the bytes are not valid. iconv() would load
- * modules from the host, which do not fit the C library of the client archive. */
-static char *to_utf8(const char *bytes, size_t size, struct encoding encoding, char *out)
-{
-	if (size % encoding.unit_bytes)
-		return NULL;
-	for (size_t at = 0; at < size; at += encoding.unit_bytes) {
-		const bool may_pair = encoding.unit_bytes == 2 && at + 2 < size;
-		const uint32_t next = may_pair ? unit_at(bytes + at + 2, encoding) : 0;
-		uint32_t character = unit_at(bytes + at, encoding);
-
-		if ((character & ~0x3ffU) == 0xd800 && (next & ~0x3ffU) == 0xdc00) {
-			character = 0x10000 + ((character & 0x3ff) << 10 | (next & 0x3ff));
-			at += 2;
-		}
-		if (character > 0x10ffff || (character & ~0x7ffU) == 0xd800)
-			return NULL;
-		out = put_utf8(out, character);
-	}
-	return out;
-}
-
-/* Bytes that are not valid in the encoding that they announce are returned unchanged. */
+/* Returns nullptr if the bytes are not in the encoding of their mark. The buffer has room for any
+ * result, so the library leaves no copy of a secret on the heap. */
 static char *convert(const char *bytes, size_t *size)
 {
-	const struct encoding encoding = encoding_of(bytes, *size);
-	char *text = xcalloc(2 * *size + 1, 1);
-	const char *end = encoding.unit_bytes > 1 ? to_utf8(bytes, *size, encoding, text) : NULL;
+	const size_t unit_bytes = unit_bits(bytes, *size) / 8, count = *size / unit_bytes;
+	void *units = xmemdup(bytes, *size);
+	char *text = nullptr;
+	bool valid = *size % unit_bytes == 0;
 
-	if (end)
-		*size = (size_t)(end - text);
-	else
-		memcpy(text, bytes, *size);
-	text[*size] = '\0';
+	if (unit_bytes == 1)
+		return units;
+	*size *= 2;
+	text = xcalloc(*size + 1, 1);
+	valid = valid && (unit_bytes == 2 ? from_utf16(units, count, text, size)
+					  : from_utf32(units, count, text, size));
+	free_wiped(units);
+	if (!valid)
+		free_wiped(steal(text));
 	return text;
 }
 
 int text_decode(const char *name, const char *bytes, size_t size, char **ret,
 		struct failure *failure)
 {
+	const unsigned bits = unit_bits(bytes, size);
 	char *text = convert(bytes, &size), *to = text;
+	int line = 1, column = 1;
+
+	if (!text)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "%s:1:1: the file has the byte order mark of UTF-%u, but is not "
+				   "valid in that encoding; save the file as UTF-8",
+				   name, bits);
+
 	const char *end = text + valid_size(text, size), *from = text;
 	const unsigned char stop = (unsigned char)*end;
-	int line = 1, column = 1;
 
 	while (str_starts(from, BOM))
 		from += strlen(BOM);
@@ -137,7 +107,9 @@ int text_decode(const char *name, const char *bytes, size_t size, char **ret,
 				   "%s:%d:%d: byte 0x%02X is not text in UTF-8%s; save the file as "
 				   "UTF-8",
 				   name, line, column, stop,
-				   stop ? ", and may be a character of Windows-1252" : "");
+				   stop	       ? ", and may be a character of Windows-1252"
+				   : bits == 8 ? ", and may be UTF-16 without a byte order mark"
+					       : "");
 	}
 	memset(to, 0, (size_t)(end - to));
 	*ret = text;
@@ -155,7 +127,7 @@ char *text_line(const char *bytes, size_t size)
 		ascii |= isascii(*end);
 	/* A random key can begin like UTF-16, and then has next to no ASCII. */
 	if (end[strspn(end, "\n")] ||
-	    (end > text && !*end && !ascii && encoding_of(bytes, size).unit_bytes > 1)) {
+	    (end > text && !*end && !ascii && unit_bits(bytes, size) > 8)) {
 		free_wiped(text);
 		return NULL;
 	}

@@ -6,8 +6,9 @@
 
 /* Whether the bytes are UTF-8 without a zero byte. */
 bool text_is_valid(const char *bytes, size_t size);
-/* Converts a file to UTF-8 with line feeds, which the caller frees. Returns 0, or -EINVAL with a
- * message that begins with `name:line:column: `. */
+/* Converts a file to UTF-8 with line feeds, which the caller frees. The file is UTF-8, unless it
+ * has the byte order mark of UTF-16 or UTF-32. Returns 0, or -EINVAL with a message that begins
+ * with `name:line:column: `. */
 int text_decode(const char *name, const char *bytes, size_t size, char **ret,
 		struct failure *failure);
 /* If the file is one line of text, returns that line without its end; otherwise NULL. The caller

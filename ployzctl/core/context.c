@@ -73,9 +73,9 @@ int context_read(struct context *context, const char *path, struct failure *fail
 			    strerror(-r));
 	if (r < 0)
 		return r;
-	/* A comment may be in another encoding. */
-	if (text_decode(path, bytes, size, &text, NULL) < 0)
-		text = steal(bytes);
+	r = text_decode(path, bytes, size, &text, failure);
+	if (r < 0)
+		return r;
 	key_files_make_plain(text);
 	context->is_blank = !text[strspn(text, " \t\r\n")];
 	if (has_joined_lines(text))

@@ -118,6 +118,9 @@ static void test_files(void)
 		config_clear(rows, &settings);
 		failure_clear(&failure);
 	}
+	is_int(file_write_atomic(path, "#\0\n\0o\0n\0=\0001\0", 12, 0600), 0, "a file in UTF-16");
+	is_int(config_read(rows, &(struct settings){ 0 }, path, false, nullptr), -EINVAL,
+	       "  is refused, although its first byte begins a comment");
 	unlink(path);
 	is_int(config_read(rows, &(struct settings){ 0 }, path, false, NULL), -ENOENT,
 	       "a file that is not there is told apart");

@@ -50,13 +50,14 @@ static void save(const char *path, char *text)
 {
 	static const char *const encodings[] = { "UTF-8", "UTF-16LE", "UTF-16BE" };
 	_cleanup_(strbuf_clear) struct strbuf saved = STRBUF_INIT;
-	iconv_t converter = iconv_open(encodings[below(ARRAY_SIZE(encodings))], "UTF-8");
+	const size_t encoding = below(ARRAY_SIZE(encodings));
+	iconv_t converter = iconv_open(encodings[encoding], "UTF-8");
 	const char *line_end = below(2) ? "\n" : "\r\n";
 	char bytes[BUFSIZ], *out = bytes, *in = NULL;
 	size_t left = 0, room = sizeof(bytes);
 	FILE *file = fopen(path, "we");
 
-	strbuf_puts(&saved, below(2) ? "\ufeff" : "");
+	strbuf_puts(&saved, below(2) || encoding ? "\ufeff" : "");
 	for (const char *p = text; *p; p++)
 		strbuf_puts(&saved, *p == '\n' ? line_end : (char[]){ *p, '\0' });
 	in = saved.text;

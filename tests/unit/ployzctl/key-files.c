@@ -18,7 +18,7 @@ static const struct {
 	{ "a context", CONTEXT("\n"), true, "a context" },
 	{ "a byte order mark and CRLF", "\xef\xbb\xbf" CONTEXT("\r\n"), true, "a context" },
 	{ "carriage returns", CONTEXT("\r"), true, "a context" },
-	{ "a comment in Latin-1", "# J\xf6rg: key = old\n" CONTEXT("\n"), true, "a context" },
+	{ "a comment in Latin-1", "# J\xf6rg: key = old\n" CONTEXT("\n"), false, "a context" },
 	{ "one line", CONTEXT(" "), false, "a context" },
 	{ "escaped line ends", CONTEXT("\\n"), false, "a context" },
 	{ "a wrapped line", "operator = ci\nsigning-key =\n" KEY "\n", false, "a context" },
