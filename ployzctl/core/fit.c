@@ -1,7 +1,6 @@
 /* Wraps and shortens text to fit the width of the terminal. */
-#include <locale.h>
 #include <sys/ioctl.h>
-#include <wchar.h>
+#include <uniwidth.h>
 
 #include "ployzctl/core/core.h"
 
@@ -12,23 +11,12 @@
 
 /* --- widths */
 
-/* The output is UTF-8 regardless of the user's locale. If the locale C.UTF-8 is missing, each
- * character counts as one column. */
+/* The output is UTF-8 regardless of the user's locale. */
 static size_t character_width(const char *text, size_t size)
 {
-	static locale_t utf8;
-	locale_t before;
-	wchar_t code;
-	int width;
-
 	if (size == 1)
 		return *text == '\t' ? TAB_WIDTH : 1;
-	if (!utf8)
-		utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
-	before = uselocale(utf8);
-	width = mbtowc(&code, text, size) > 0 ? wcwidth(code) : 1;
-	uselocale(before);
-	return width < 0 ? 1 : (size_t)width;
+	return (size_t)u8_width((const uint8_t *)text, size, "UTF-8");
 }
 
 static size_t character_size(const char *text)

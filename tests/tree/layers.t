@@ -121,7 +121,7 @@ is "$(users 'stdout|table_print|session_json.*' | xargs -n 1 | grep -e '-gather\
 is "$(find ployzctl -name '*.c' | sort | while read -r source; do
 	objdump -t "$BUILD/${source%.c}.o" | awk -v file="${source#ployzctl/}" '
 		/ O \.(bss|data)(\.rel(\.local)?)?\t/ && $NF !~ /^[._]/ { sub(/\.[0-9]+$/, "", $NF); print file, $NF }'
-done)" 'core/fit.c utf8' 'the only static variable holds a locale'
+done)" '' 'ployzctl has no static variable'
 
 # --- how ployzctl prints
 
