@@ -12,7 +12,8 @@
 #   unsigned LINE              sends this line instead of signing in
 #   replay SUBJECT OTHER       sends the second message on SUBJECT once more, on OTHER: same headers, signature and reply;
 #                              the first one was signed without the receiver's challenge
-#   repeat SUBJECT TEXT        publishes the text every 2 ms, until the link ends
+#   repeat SUBJECT TEXT INBOX  publishes the text every 2 ms, until the link ends. At most 50 messages are unanswered, so a
+#                              slow store stays busy without a growing queue. Prints `acknowledged` after 100 answers
 #   subscribe COUNT PREFIX     makes COUNT subscriptions; prints `done` when the server has them, and keeps them
 use strict;
 use warnings;
@@ -107,6 +108,19 @@ sub greeting {
 	return "CONNECT {$fields,\"headers\":true,\"name\":\"local\"}\r\n";
 }
 
+sub repeat {
+	my ($subject, $text, $inbox) = @_;
+	my ($UNANSWERED_MAX, $sent, $answered) = (50, 0, 0);
+	send_all("LS+ $inbox\r\n");
+	while (syswrite $socket, "LMSG $subject $inbox " . length($text) . "\r\n$text\r\n") {
+		my $due = soon(0.002);
+		$sent++;
+		while (my ($head) = next_message($sent - $answered < $UNANSWERED_MAX ? $due : soon)) {
+			print "acknowledged\n" if $head =~ /^\S+ \Q$inbox\E / && ++$answered == 2 * $UNANSWERED_MAX;
+		}
+	}
+}
+
 if ($verb eq 'sign' || $verb eq 'try') {
 	while (my $line = <STDIN>) {
 		chomp $line;
@@ -148,8 +162,7 @@ if ($signed ne 'accepted') {
 	send_all("$head\r\n$payload");
 	print 'replayed: ', outcome(), "\n";
 } elsif ($verb eq 'repeat') {
-	my ($subject, $text) = @words;
-	next_message(soon(0.002)) while syswrite $socket, "LMSG $subject " . length($text) . "\r\n$text\r\n";
+	repeat(@words);
 } elsif ($verb eq 'subscribe') {
 	my ($count, $prefix) = @words;
 	send_all(join '', map { "LS+ $prefix$_\r\n" } 1 .. $count);

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 60 s; alone: a store must stay readable while it syncs 500 appends a second
+# test: long, 60 s
 # Attacks on the stores of m1, m2 and m3: by root on m4, which has no seat, by a local user, from the network of a container,
 # by an operator of one namespace, and with the key of a token.
 . tests/lib/tap.sh
@@ -189,7 +189,8 @@ is_peer() {
 }
 fault kill m3
 forged=$(record m1 | edit "\$j->{why} = 'resists'; \$j")
-start "$work/resist" leaf "$overlay1" repeat "_R_.ployz.v1.intent.member.$m4" "$forged"
+start "$work/resist" leaf "$overlay1" repeat "_R_.ployz.v1.intent.member.$m4" "$forged" "_INBOX.meshd.$m4.resist.ack"
+ok 'the store acknowledges its appends' within 60 grep -x acknowledged "$work/resist"
 ok 'it keeps appending its record' within 20 eval 'record m1 | grep -q resists'
 run on m1 machine rm --force --yes "$m4"
 exits 0 'refused: it prevents its removal by appending its record (the seats cut it off first)' || diag "$err"

@@ -7,7 +7,6 @@ EXAMPLE=blog
 HOST=localhost
 READ_PATH=/edition.txt # a static file, so that the time of a request is the time for which it is held
 WRITES='post upload'
-HOLD_EXTRA_MS=2000 # what a redeploy may add to the web container's own stop and start
 . tests/lib/project.sh
 
 db_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
@@ -133,8 +132,8 @@ own_ms() {
 		"\((events($old; "die") | ms) - (events($old; "kill") | ms)) \($ready - (events($new; "create") | ms))"' "$work/events"
 }
 
-# redeploy_check NAME VERB…: under load, the command replaces web and cron, fails no request, and holds none for longer
-# than it may.
+# redeploy_check NAME VERB…: under load, the command replaces web and cron, and fails no request. Reports for how long
+# it holds a request, and by how much that exceeds the web container's own stop and start.
 redeploy_check() {
 	redeploy_name=$1 redeploy_old=$(instance blog web container) redeploy_on=$(machine_of web)
 	shift
@@ -148,8 +147,7 @@ redeploy_check() {
 	own=$(own_ms "$redeploy_on" "$redeploy_old" "$(instance blog web container)") ||
 		fail "the engine's events show the stop and the start of web" || return
 	held=$(held_ms)
-	limit=$((${own% *} + ${own#* } + HOLD_EXTRA_MS))
-	echo "$redeploy_name: held_ms=$held stop_ms=${own% *} start_ms=${own#* } limit_ms=$limit" \
-		"load=$(cut -d ' ' -f 1 /proc/loadavg)"
-	ok "no request is held for longer than the stop and start of web plus 2 s" test "$held" -le "$limit" || diag "$out$err"
+	echo "$redeploy_name: held_ms=$held stop_ms=${own% *} start_ms=${own#* } load=$(cut -d ' ' -f 1 /proc/loadavg)"
+	echo "# figure held_ms=$held"
+	echo "# figure added_ms=$((held - ${own% *} - ${own#* }))"
 }

@@ -1,10 +1,10 @@
 #!/bin/sh
-# test: long, 900 s; needs: compose blog-image; alone: it limits the time for which requests are held
+# test: long, 900 s; needs: compose blog-image
 # `make check-blog`: runs examples/blog on three machines with real container engines.
 #
 # The files in tests/cluster/blog/steps are sourced in the order of their names, and use the functions of tests/cluster/blog/blog.sh.
 # The last line has the number of steps, of those in which a check has failed, and of the acknowledged posts and uploads
-# that were missing later.
+# that were missing later. tests/bench/blog limits the time for which requests are held.
 cd "$(dirname "$0")/../../.." || exit 1
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -18,7 +18,6 @@ apart tests/cluster/blog/blog.t
 . tests/lib/lab.sh
 . tests/cluster/blog/blog.sh
 
-need_priority
 machines_start
 
 steps_run tests/cluster/blog/steps

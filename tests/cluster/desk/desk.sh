@@ -6,7 +6,6 @@ EXAMPLE=desk
 HOST=localhost
 READ_PATH=/health # Django answers it, and queries the database for it
 WRITES=ticket
-HELD_MAX_MS=1000
 . tests/lib/project.sh
 
 releases=0 broken=0 committed_broken=0 failed_requests=0
@@ -86,6 +85,13 @@ set_edition() { # set_edition NUMBER
 	edit tickets/templates/index.html "s,<h1>.*</h1>,<h1>Help desk $1</h1>,"
 }
 
+# web_awaits FILE: makes the start of web wait for a file, which the worker creates when it crashes. On a busy computer,
+# the worker could otherwise crash only after the commit. The benchmark leaves that to the default times of Ployz.
+web_awaits() {
+	[ -n "${BENCHMARK-}" ] ||
+		append desk/wsgi.py 'import os, time' "while not os.path.exists('$1'):" '    time.sleep(0.2)' 'time.sleep(3)'
+}
+
 keep_edits() {
 	rm -rf "$work/good" && cp -a "$project" "$work/good"
 }
@@ -152,7 +158,7 @@ ship_working() {
 
 ship_good() { # ship_good NAME
 	ship_working "$1"
-	ok "no request is held for more than $HELD_MAX_MS ms" test "$(held_ms)" -le $HELD_MAX_MS
+	echo "# figure held_ms=$(held_ms)"
 }
 
 # ship_broken NAME CAUSE: ships edits that must not be committed, and reverts them. CAUSE is a regular expression.

@@ -1,10 +1,11 @@
 #!/bin/sh
-# test: long, 909 s; needs: compose desk-image newest-docker; alone: it limits the time for which requests are held
+# test: long, 909 s; needs: compose desk-image newest-docker
 # `make check-desk`: ships good and broken releases of examples/desk to three machines with real container engines.
 #
 # The files in tests/cluster/desk/steps are sourced in the order of their names, and use the functions of tests/cluster/desk/desk.sh.
 # STEPS='import heal' runs only the first one and these, and SHOW=1 prints the output of every release. The last line has
-# the totals. The machines have the newest Docker, or this system's with TEST_DOCKER=system.
+# the totals. The machines have the newest Docker, or this system's with TEST_DOCKER=system. tests/bench/desk limits the times
+# that the steps report.
 cd "$(dirname "$0")/../../.." || exit 1
 export TEST_DOCKER="${TEST_DOCKER:-newest}"
 . tests/lib/tap.sh
@@ -19,7 +20,6 @@ apart tests/cluster/desk/desk.t
 . tests/lib/lab.sh
 . tests/cluster/desk/desk.sh
 
-need_priority
 machines_start
 for member in $members; do
 	enlarge_mesh_buffers "$member" || bail "cannot enlarge the buffers of wireguard-go on $member"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 240 s; needs: c-tests fuzzers clients; alone: it runs `make demo` within a time limit, which needs both processors
+# test: long, 240 s; needs: c-tests fuzzers clients
 # Types ^C on a terminal at many moments of `ployzctl dev`, `make demo` and `make check`: everything must exit and leave
 # behind no process, link, route, rule, mount, socket, file, container, network or image.
 . tests/lib/tap.sh
@@ -69,12 +69,30 @@ typed() {
 	nothing_left "$1"
 }
 
+is_typed_or_ended() {
+	grep -q '^terminal: typing' "$said" || gone "$started"
+}
+
+# on_terminal OPTION… COMMAND…: runs `terminal`, and sets $code. The time until the first ^C depends on the load, so only
+# the runner limits it. The command must end after that ^C.
+on_terminal() {
+	start "$said" terminal "$@"
+	until is_typed_or_ended; do
+		sleep 0.2
+	done
+	if ! within 90 gone "$started"; then
+		fail 'the command ends after ^C' "$*"
+		kill -KILL "$started"
+	fi
+	wait "$started"
+	code=$?
+}
+
 # interrupted NAME REGEX COMMAND…: ^C as soon as the terminal shows REGEX; `ends` checks the exit code afterwards.
 interrupted() {
 	name=$1 moment=$2
 	shift 2
-	timeout -k 5 120 terminal -i "$moment" "$@" >"$said" 2>&1 </dev/null
-	code=$?
+	on_terminal -i "$moment" "$@"
 	typed "$name"
 }
 
@@ -95,8 +113,7 @@ interrupted_when() {
 interrupted_after() {
 	name="$1, after $2 ms" moment=$2
 	shift 2
-	timeout -k 5 90 terminal -t "$moment" "$@" >"$said" 2>&1 </dev/null
-	code=$?
+	on_terminal -t "$moment" "$@"
 	nothing_left "$name"
 }
 
@@ -147,7 +164,7 @@ ends 0
 for ms in 50 200 350 500 650 800; do
 	dev interrupted_after 'dev, with its engine' $ms ployzctl dev
 done
-timeout -k 5 90 terminal -i 'ready in' -i ' shutting down' ployzctl dev --dir "$dir" >"$said" 2>&1 </dev/null
+on_terminal -i 'ready in' -i ' shutting down' ployzctl dev --dir "$dir"
 nothing_left 'dev, two signals'
 rm -rf "$dir"
 for moment in 'starting dockerd' 'will create its store' 'm2 +meshd +ready' 'ready in [^:]*: 3 machines'; do
@@ -157,7 +174,7 @@ ends 0
 for ms in 100 200 400 800 1600; do
 	dev interrupted_after 'three machines' $ms ployzctl dev --machines 3
 done
-timeout -k 5 90 terminal -i 'ready in [^:]*: 3 machines' -i ' shutting down' ployzctl dev --machines 3 --dir "$dir" >"$said" 2>&1 </dev/null
+on_terminal -i 'ready in [^:]*: 3 machines' -i ' shutting down' ployzctl dev --machines 3 --dir "$dir"
 nothing_left 'three machines, two signals'
 rm -rf "$dir"
 
@@ -182,8 +199,8 @@ interrupted_when 'make demo, while its engines start' engines_begin $make demo
 interrupted_when 'make demo, while its cluster starts' demo_store_runs $make demo
 
 # --- make demo KEEP=1, which stays, and make demo-end
-timeout -k 5 120 terminal $make demo KEEP=1 >"$said" 2>&1 </dev/null
-is "$?" 0 'make demo KEEP=1'
+on_terminal $make demo KEEP=1
+is "$code" 0 'make demo KEEP=1'
 ok 'leaves its cluster running' demo_store_runs
 start "$said" terminal $make demo-end
 within 30 context_is_gone

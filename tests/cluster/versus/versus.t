@@ -1,13 +1,15 @@
 #!/bin/sh
-# test: long, 800 s; needs: compose versus-images; uncontained: it contains each side itself; alone: it compares the times of two machines
-# Takes each project in this folder through the same steps under Compose and under Ployz, side by side, and compares what
-# a visitor gets. tests/cluster/versus/side has the steps. Ployz is worse in a step if
+# test: long, 800 s; needs: compose versus-images; uncontained: it contains each side itself
+# Takes each project in this folder through releases, restarts and a reboot, while a visitor sends requests.
+# tests/cluster/versus/side has the steps. Ployz is worse than it may be in a step if
 #
-# - it fails more than two requests more than Compose,
 # - its command fails, except for a broken release, or
 # - it does not serve the right release with all acknowledged data afterwards, without a further command.
 #
-# The last two hold whatever Compose does. A project that cannot finish on either side counts as one worse step.
+# With BENCHMARK=yes, which tests/bench/versus sets, Compose takes the same steps side by side. Ployz is then also worse if it
+# fails more than two requests more than Compose, or if the site answers late after a command.
+#
+# A project that cannot finish counts as one worse step.
 # PROJECTS selects some projects, and BUILD is the build directory. KEEP_WORK=1 keeps the requests and the logs.
 # TEST_DOCKER=newest gives both sides the newest Docker.
 set -u
@@ -20,6 +22,7 @@ TOLERANCE=2
 PROJECT_LIMIT_S=900
 
 steps=0 worse=0 failed_ours=0 failed_compose=0
+sides="${BENCHMARK:+compose} ployz"
 
 refuse() {
 	echo "versus: $1" >&2
@@ -36,19 +39,30 @@ failures() {
 		END { for (s in n) printf "%d times %s, sent from %.2f s to %.2f s\n", n[s], s, first[s], last[s] }' "$1/requests"
 }
 
+# share DIRECTORY: prints how many requests of a step have failed, and how many were sent.
+share() {
+	printf '%3d of %3d' "$(grep -c ^failed "$1/requests")" "$(grep -vc ^websocket "$1/requests")"
+}
+
+compare_failures() {
+	n_theirs=$(grep -c ^failed "$theirs/requests")
+	failed_compose=$((failed_compose + n_theirs))
+	[ "$n_ours" -le $((n_theirs + TOLERANCE)) ] || echo "$((n_ours - n_theirs)) more requests failed" >>"$ours/faults"
+}
+
 # judge STEP: prints its line, and adds it to the totals.
 judge() {
-	ours=$results/ployz/$1 theirs=$results/compose/$1
-	n_ours=$(grep -c ^failed "$ours/requests") n_theirs=$(grep -c ^failed "$theirs/requests")
-	[ "$n_ours" -le $((n_theirs + TOLERANCE)) ] || echo "$((n_ours - n_theirs)) more requests failed" >>"$ours/faults"
+	ours=$results/ployz/$1 theirs=${BENCHMARK:+$results/compose/$1}
+	n_ours=$(grep -c ^failed "$ours/requests")
+	[ -z "$theirs" ] || compare_failures
 	verdict=ok
 	[ ! -s "$ours/faults" ] || verdict=WORSE worse=$((worse + 1))
-	steps=$((steps + 1)) failed_ours=$((failed_ours + n_ours)) failed_compose=$((failed_compose + n_theirs))
-	printf '# %-5s %-8s %-16s failed: ours %3d of %3d, Compose %3d of %3d\n' "$verdict" "$project" "$1" \
-		"$n_ours" "$(grep -vc ^websocket "$ours/requests")" "$n_theirs" "$(grep -vc ^websocket "$theirs/requests")"
-	sed 's/^/    Compose: /' "$theirs/faults"
+	steps=$((steps + 1)) failed_ours=$((failed_ours + n_ours))
+	printf '# %-5s %-8s %-16s failed: ours %s%s\n' "$verdict" "$project" "$1" "$(share "$ours")" \
+		"${theirs:+, Compose $(share "$theirs")}"
+	[ -z "$theirs" ] || sed 's/^/    Compose: /' "$theirs/faults"
 	[ "$verdict" = WORSE ] || return 0
-	failures "$theirs" | sed 's/^/    Compose: /'
+	[ -z "$theirs" ] || failures "$theirs" | sed 's/^/    Compose: /'
 	failures "$ours" | sed 's/^/    Ployz: /' - "$ours/faults"
 	sed '/^Sending build context/,/^Successfully tagged/d; /^#[0-9]/d' "$ours/output" | indent | indent
 }
@@ -71,18 +85,25 @@ step_name() {
 	sed -n "$2p" "$results/$1/steps" | grep .
 }
 
-compare() {
-	results=$work/$project began=$(uptime_s) number=1
-	for side in compose ployz; do
-		mkdir -p "$results/$side" && : >"$results/$side/steps"
-		start "$results/$side/log" run_side $side
+# await_step NUMBER: waits until every side has ended that step, and writes its name to $work/step.
+await_step() {
+	for side in $sides; do
+		step_name "$side" "$1" >"$work/step" || return
 	done
-	while step_name compose $number >/dev/null && step_name ployz $number >"$work/step"; do
+}
+
+run_project() {
+	results=$work/$project began=$(uptime_s) number=1
+	for side in $sides; do
+		mkdir -p "$results/$side" && : >"$results/$side/steps"
+		start "$results/$side/log" run_side "$side"
+	done
+	while await_step $number; do
 		judge "$(cat "$work/step")"
 		number=$((number + 1))
 	done
 	wait
-	if grep -qvx 0 "$results/compose/ended" "$results/ployz/ended"; then
+	if grep -qvx 0 "$results"/*/ended; then
 		echo "WORSE $project did not finish"
 		tail -n 60 "$results"/*/log | indent
 		steps=$((steps + 1)) worse=$((worse + 1))
@@ -97,11 +118,11 @@ done
 unshare --net true || refuse 'cannot create namespaces; run this as root'
 tests/setup/compose "$BUILD/compose" && tests/cluster/versus/image >"$work/images" || exit 2
 contained_track
-need_priority
+[ -z "${BENCHMARK-}" ] || need_priority
 for project in $projects; do
-	compare
+	run_project
 done
-echo "versus: steps=$steps worse=$worse failed_ours=$failed_ours failed_compose=$failed_compose"
+echo "versus: steps=$steps worse=$worse failed_ours=$failed_ours${BENCHMARK:+ failed_compose=$failed_compose}"
 [ "$worse" -eq 0 ] && [ "$steps" -gt 0 ]
-tap_result $? 'Ployz is worse than Compose in no step'
+tap_result $? 'no step has a fault'
 done_testing

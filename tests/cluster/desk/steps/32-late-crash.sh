@@ -4,6 +4,7 @@
 # it has recorded a task as unacknowledged, because Celery loses a task that Redis is sending at the time of a crash.
 
 append desk/wsgi.py 'import time' 'time.sleep(20)'
+web_awaits /uploads/late-crash
 append desk/celery.py '
 import os
 import time
@@ -16,5 +17,6 @@ def crash_later(**kwargs):
     received.append(time.monotonic())
     if received[-1] - received[0] >= 3:
         os.write(2, b"fatal: the search index is damaged\n")
+        open("/uploads/late-crash", "w").close()
         os._exit(1)'
 ship_broken 'a crash after 3 s' 'the search index is damaged'

@@ -3,8 +3,6 @@
 # Ships a migration under `protect`, and switches the database's machine off before the next refresh. That machine also has
 # a replica that is not ready without the database, so the scheduled heal keeps the lease. One failover brings the pages back.
 
-LEASE_WAIT_MAX_MS=5000
-
 lease_is_held_for() { # lease_is_held_for VERB
 	on "$observer" --json lease show desk | jq -e --arg verb "$1" '.lease | .state == "held" and .verb == $verb'
 }
@@ -60,9 +58,8 @@ wait "$failover_pid"
 if ! is $? 0 'one failover succeeds' || [ -n "${SHOW-}" ]; then
 	diag "$(cat "$work/failover")"
 fi
-echo "a failover beside a heal: lease_wait_ms=$lease_wait_ms"
+echo "# figure lease_wait_ms=$lease_wait_ms"
 like "$(cat "$work/failover")" 'interrupting the scheduled .*heal' 'it has met the heal'
-ok "it has the lease within $LEASE_WAIT_MAX_MS ms" test "$lease_wait_ms" -le $LEASE_WAIT_MAX_MS
 like "$(tail -n 1 "$work/failover")" "^all services are back from machine $dead" 'it says that everything is back'
 ok 'the other gateways serve at once' serves
 http "$observer" /tickets.json >"$work/tickets"
