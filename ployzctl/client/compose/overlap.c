@@ -66,7 +66,7 @@ void overlap_translate(struct compose *c)
 			    map_get(&search.upstreams, s.to->key) ? "stateless" : "http");
 		has_key = true;
 	}
-	/* Without any key of this feature, placerd would take the project for an older client's. */
+	/* The stored manifests have this mark, so without it an unchanged project would differ. */
 	if (!has_key && last.to)
 		remembered_mark(&last);
 	map_clear_borrowed(&search.names);

@@ -172,7 +172,7 @@ void restoration_record_end(struct ployzctl *ctl, const struct restoration *rest
 /* Deletes what an unfinished restore has downloaded, and its record. `volume` may be NULL. */
 int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume);
 /* If the deploy of an interrupted command has committed, only cleans up after it, and sets `done`.
- * `dated`: the operator has chosen the backup. This one also works without the feature. */
+ * `dated`: the operator has chosen the backup. */
 int restoration_settle(struct ployzctl *ctl, const struct inventory *inventory,
 		       struct restoration *restoration, bool dated);
 
