@@ -70,6 +70,7 @@ struct plan *placer_plan(const struct cluster *cluster, const struct plan_reques
 		.entry = entry,
 		.sequence = head && head->revision ? head_committed(head, entry) : 0,
 		.before = release ? release->manifest : NULL,
+		.has_split_hash = release && release->split_hash,
 		.machines = views,
 		.n_machines = CLUSTER_MACHINES,
 		.deploy = request->deploy,
