@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include <unistr.h>
 
 #define SECOND_USEC 1000000ull
 
@@ -298,35 +299,20 @@ const char *str_nearest(const char *s, const char *const *names)
 	return nearest;
 }
 
-size_t str_character(const unsigned char *s, size_t left)
-{
-	size_t n = s[0] < 0x80 ? 1 : s[0] < 0xc2 ? 0 : s[0] < 0xe0 ? 2 : s[0] < 0xf0 ? 3 : 4;
-
-	if (n > left || s[0] > 0xf4)
-		return 0;
-	for (size_t i = 1; i < n; i++)
-		if ((s[i] & 0xc0) != 0x80)
-			return 0;
-	if ((s[0] == 0xe0 && s[1] < 0xa0) || (s[0] == 0xed && s[1] > 0x9f) ||
-	    (s[0] == 0xf0 && s[1] < 0x90) || (s[0] == 0xf4 && s[1] > 0x8f))
-		return 0;
-	return n;
-}
-
 char *str_valid(const void *bytes, size_t size)
 {
 	const unsigned char *at = bytes;
 	struct strbuf out = STRBUF_INIT;
 
 	while (size) {
-		size_t length = *at ? str_character(at, size) : 0;
+		const int length = *at ? u8_mblen(at, size) : -1;
 
-		if (length)
-			strbuf_add(&out, at, length);
+		if (length > 0)
+			strbuf_add(&out, at, (size_t)length);
 		else
 			strbuf_puts(&out, "\xef\xbf\xbd");
-		at += MAX2(length, (size_t)1);
-		size -= MAX2(length, (size_t)1);
+		at += MAX2(length, 1);
+		size -= (size_t)MAX2(length, 1);
 	}
 	return strbuf_steal(&out);
 }

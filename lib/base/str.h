@@ -50,9 +50,6 @@ int int_parse(const char *s, int64_t min, int64_t max, int64_t *ret);
  * if none is close enough to suggest. Borrowed from `names`. */
 const char *str_nearest(const char *s, const char *const *names);
 
-/* Returns the length of the UTF-8 character at `s`, or 0 if it is invalid (overlong, a surrogate,
- * beyond U+10FFFF or incomplete). `left` must be at least 1. */
-size_t str_character(const unsigned char *s, size_t left);
 /* Converts the bytes to valid UTF-8: invalid bytes and zero bytes become U+FFFD. The caller owns
  * the result. */
 char *str_valid(const void *bytes, size_t size);

@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <unistr.h>
 
 #include "lib/base/file.h"
 #include "lib/base/str.h"
@@ -24,16 +25,6 @@ static const struct {
 	{ 0x200b, 0x200b }, { 0x200e, 0x200f }, { 0x2028, 0x202e },   { 0x2060, 0x206f },
 	{ 0xfeff, 0xfeff }, { 0xfff9, 0xfffb }, { 0xe0000, 0xe0fff },
 };
-
-static uint32_t code_point(const unsigned char *s, size_t length)
-{
-	static const unsigned char masks[] = { 0, 0x7f, 0x1f, 0x0f, 0x07 };
-	uint32_t code = s[0] & masks[length];
-
-	for (size_t i = 1; i < length; i++)
-		code = code << 6 | (s[i] & 0x3f);
-	return code;
-}
 
 static bool is_hidden(uint32_t code, bool line)
 {
@@ -72,8 +63,9 @@ static void convert(struct strbuf *out, const unsigned char *s, size_t size, boo
 		if (length) {
 			strbuf_add(out, s, length);
 		} else {
-			length = str_character(s, size);
-			code = length ? code_point(s, length) : 0;
+			const int decoded = u8_mbtoucr(&code, s, size);
+
+			length = (size_t)MAX2(decoded, 0);
 			if (!length)
 				strbuf_printf(out, "\\x%02x", *s);
 			else if (is_hidden(code, line))
@@ -293,7 +285,7 @@ void terminal_status_hide(void)
 	const int saved = errno;
 
 	if (atomic_exchange(&status.drawn, false) && terminal_is_free())
-		fd_write(STDERR_FILENO, ERASE_LINE, strlen(ERASE_LINE));
+		(void)fd_write(STDERR_FILENO, ERASE_LINE, strlen(ERASE_LINE));
 	errno = saved;
 }
 
@@ -348,14 +340,11 @@ static struct guard *guard_of(const FILE *file)
 /* Returns the number of trailing bytes that may start an incomplete character. */
 static size_t incomplete(const unsigned char *s, size_t size)
 {
-	for (size_t n = 1; n <= 3 && n <= size; n++) {
-		unsigned char c = s[size - n];
+	uint32_t code;
 
-		if (c >= 0xc2 && c <= 0xf4)
-			return n < (c < 0xe0 ? 2u : c < 0xf0 ? 3u : 4u) ? n : 0;
-		if ((c & 0xc0) != 0x80)
-			return 0;
-	}
+	for (size_t n = 1; n <= 3 && n <= size; n++)
+		if (u8_mbtoucr(&code, s + size - n, n) == -2)
+			return n;
 	return 0;
 }
 
