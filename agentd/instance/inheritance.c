@@ -84,7 +84,7 @@ static void on_recorded(void *userdata)
 
 		dir->recorded |= strv_contains(dir->users, control->fact->id);
 	}
-	image_data_save(control->agentd);
+	image_data_changed(control->agentd);
 	control_next(control);
 }
 

@@ -92,6 +92,11 @@ int image_data_save(const struct agentd *agentd)
 	return r < 0 ? log_errno(LOG_WARNING, r, "cannot write %s", path) : 0;
 }
 
+void image_data_changed(struct agentd *agentd)
+{
+	agentd->image_dirs.unsaved = image_data_save(agentd) < 0;
+}
+
 void image_data_clear(struct image_dirs *dirs)
 {
 	map_clear(&dirs->map, dir_free);
@@ -193,7 +198,7 @@ void image_data_read(struct agentd *agentd, const struct instance *fact, const j
 	json_array_foreach (mounts, i, mount)
 		changed |= read_mount(agentd, fact, mounts, mount);
 	if (changed)
-		image_data_save(agentd);
+		image_data_changed(agentd);
 }
 
 /* --- users */
@@ -232,9 +237,8 @@ void image_data_describe(const struct agentd *agentd, struct instance *instance)
 static void answer(struct bus_call *call, enum step_state state, const char *reason,
 		   const char *hint)
 {
-	bus_call_ok(call, &(const struct volume_step){ .state = (int)state,
-						       .reason = (char *)reason,
-						       .hint = (char *)hint });
+	bus_call_ok(call, &(const struct volume_step){
+				  .state = state, .reason = (char *)reason, .hint = (char *)hint });
 }
 
 static void on_deleted(const struct engine_answer *result, void *userdata)
@@ -255,7 +259,7 @@ static void on_deleted(const struct engine_answer *result, void *userdata)
 	log_info("removed engine volume %s, the VOLUME %s of service %s/%s", dir->engine_name,
 		 dir->target, dir->ns, dir->service);
 	dir_free(map_remove(&agentd->image_dirs.map, dir->engine_name));
-	image_data_save(agentd);
+	image_data_changed(agentd);
 }
 
 static void delete_dir(struct image_dir *dir)

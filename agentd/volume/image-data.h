@@ -45,6 +45,7 @@ struct image_dir {
 struct image_dirs {
 	struct map map; /* engine name → struct image_dir */
 	LIST_HEAD(, image_scan) scans;
+	bool unsaved; /* the file lacks a change */
 };
 
 /* Whether it has been written, or no scan can rule that out. */
@@ -57,7 +58,9 @@ static inline bool image_dir_has_data(const struct image_dir *dir)
 /* Returns 0, or a negative errno after logging it. */
 int image_data_load(struct agentd *agentd);
 /* Returns 0, or a negative errno after logging it. */
-int image_data_save(const struct agentd *agentd);
+[[nodiscard]] int image_data_save(const struct agentd *agentd);
+/* Saves the records. If that fails, image_scans_poll() retries. */
+void image_data_changed(struct agentd *agentd);
 void image_data_clear(struct image_dirs *dirs);
 /* Returns the name under which operators see it as a volume; the caller owns it. */
 char *image_data_name(const struct image_dir *dir);

@@ -84,7 +84,7 @@ static void take_result(struct image_dir *dir, const struct volume_step *step)
 		step->files != dir->files || (dir->files && !streq(step->digest, dir->digest));
 	dir->clean = !dir->written;
 	if (dir->written)
-		image_data_save(dir->agentd);
+		image_data_changed(dir->agentd);
 }
 
 static void on_scanned(const struct volume_step *step, void *userdata)
@@ -187,6 +187,8 @@ void image_scans_poll(struct agentd *agentd)
 {
 	uint64_t now = boot_now_usec();
 
+	if (agentd->image_dirs.unsaved)
+		image_data_changed(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->image_dirs.map, i));) {
 		struct image_dir *dir = i->value;
 		uint64_t interval =
@@ -235,6 +237,6 @@ void image_data_release(struct agentd *agentd, bool lost)
 		changed |= release(i->value, lost);
 	if (!changed)
 		return;
-	image_data_save(agentd);
+	image_data_changed(agentd);
 	image_scans_poll(agentd);
 }

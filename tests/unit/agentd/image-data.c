@@ -194,6 +194,24 @@ static void started_before_scan(void)
 	machine_end();
 }
 
+/* A directory in the place of the file makes its replacement fail. */
+static void failed_save(void)
+{
+	_cleanup_free_ char *text = nullptr;
+
+	begin();
+	state_replace("image-data.json", nullptr);
+	start(&d2);
+	scan(WRITTEN);
+	is_int(rmdir(state_path("image-data.json")), 0,
+	       "a write is found while no record can be saved");
+	agentd_health.poll(agentd);
+	ok(file_read(state_path("image-data.json"), 1 << 16, &text, nullptr) == 0 &&
+		   strstr(text, "\"written\":true"),
+	   "  and the next poll saves it");
+	machine_end();
+}
+
 int main(void)
 {
 	stop_first(AS_BUILT, false, "an unchanged directory is not inherited");
@@ -209,5 +227,6 @@ int main(void)
 	lost_container();
 	unrecorded_heir();
 	started_before_scan();
+	failed_save();
 	return tap_done();
 }
