@@ -241,8 +241,8 @@ static void on_poll(void *userdata)
 	struct certd *certd = userdata;
 
 	work_poll(certd->work);
-	if (!timer_is_armed(certd->supply_timer))
-		supply_write(&certd->supplier);
+	if (!timer_is_armed(certd->supply_timer) && supply_write(&certd->supplier) > 0)
+		timer_arm(certd->supply_timer, 0);
 }
 
 int certd_serve(struct certd *certd)

@@ -76,7 +76,8 @@ bool vault_open(const struct vault *vault, const struct stored *stored, struct v
 bool value_open(const struct secret_about *about, const struct sealed *sealed,
 		const char *private_key, struct value *ret);
 /* Replaces the entry's value. Returns false if it is too large, or there is no key. */
-bool vault_seal(const struct vault *vault, struct tls_entry *entry, const char *text, size_t size);
+[[nodiscard]] bool vault_seal(const struct vault *vault, struct tls_entry *entry, const char *text,
+			      size_t size);
 /* Returns the sequence of the subject's last entry, or 0. */
 uint64_t vault_sequence(const struct vault *vault, const char *subject);
 /* Returns the entry's subject, which the caller owns. */
@@ -180,7 +181,7 @@ void supply_touch(struct supplier *supplier, const char *name);
 void supply_remove(struct supplier *supplier, const char *name);
 /* Writes what is out of date or damaged; only a few sealed files in one call. Returns 1 if more are
  * left, 0, or a negative errno with `error` set. */
-int supply_write(struct supplier *supplier);
+[[nodiscard]] int supply_write(struct supplier *supplier);
 void supply_clear(struct supplier *supplier);
 /* Creates the directory `certificates`. Returns 0, -EMEDIUMTYPE if it is on a disk, or another
  * negative errno. */

@@ -164,7 +164,7 @@ void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const
 	free(attempt->machine);
 	free(attempt->error);
 	free(steal(attempt->step));
-	attempt->state = (int)state;
+	attempt->state = state;
 	attempt->machine = xstrdup(machine);
 	attempt->error = xstrdup(error);
 	attempt->at_s = now;

@@ -46,7 +46,7 @@ struct reply {
 	size_t size;	 /* size without the OPT record */
 	size_t question; /* bytes of the question section */
 	uint32_t ttl;	 /* cache lifetime in seconds; 0: do not cache */
-	uint8_t wire[];
+	uint8_t wire[] _counted_by_(size);
 };
 /* Returns NULL if the packet is malformed. Free the result with free(). */
 struct reply *reply_new(const uint8_t *wire, size_t size);

@@ -99,11 +99,11 @@ bool sums_are_bloated(const struct sums *sums, const struct survey *survey);
 void sums_close(struct sums *sums);
 /* Finds the summary of an inode, which may be outdated. An unknown inode gets an empty one. */
 int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct summary *ret);
-int sums_put(const struct sums *sums, const struct summary *summary);
+[[nodiscard]] int sums_put(const struct sums *sums, const struct summary *summary);
 /* Returns the summary of a regular file, which is read unless its ctime is that of the summary. */
 int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret);
 /* Stores an empty list for a file that need not be read while it stays as it is. */
-int sums_exempt(const struct sums *sums, const struct stat *st);
+[[nodiscard]] int sums_exempt(const struct sums *sums, const struct stat *st);
 /* Returns when a change of a file can no longer get the ctime of an earlier one. */
 void sums_await_tick(void);
 

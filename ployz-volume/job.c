@@ -125,7 +125,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 	const uint64_t elapsed_usec = boot_now_usec() - job->begun_usec;
 	const bool sent = done && job->work.job->kind == JOB_SEND;
 	struct volume_step step = {
-		.state = (int)state,
+		.state = state,
 		.reason = reason,
 		.hint = failure->hint,
 		.done_bytes = report->done_bytes,

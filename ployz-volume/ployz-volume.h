@@ -93,7 +93,7 @@ struct sums;
 /* --- work-digest.c */
 
 /* Writes the volume to its disk. */
-int work_sync_volume(struct failure *failure);
+[[nodiscard]] int work_sync_volume(struct failure *failure);
 /* Reports the digests of SANDBOX_VOLUME; that of the contents only with `sums`. */
 int work_digest(const struct work *work, struct sums *sums, struct failure *failure);
 
@@ -201,7 +201,7 @@ int tar_import(const struct work *work, struct failure *failure);
 
 /* Writes the paths of a tree in the order of its archive, each with its NUL, and rewinds the list's
  * descriptor. */
-int members_list(const char *top, FILE *list, struct failure *failure);
+[[nodiscard]] int members_list(const char *top, FILE *list, struct failure *failure);
 
 /* --- scan.c */
 
@@ -266,7 +266,7 @@ void removal_add(FILE *list, const char *path);
  * setgid bits. */
 void removal_add_mode(FILE *list, const char *path);
 /* Writes the list and its end. Returns 0, or a negative errno if the list cannot be read. */
-int removal_copy(FILE *list, FILE *to);
+[[nodiscard]] int removal_copy(FILE *list, FILE *to);
 /* Changes to SANDBOX_VOLUME, receives a list, and removes its paths. */
 int removal_receive(FILE *stream, struct failure *failure);
 /* Removes an entry with all that is below it. Returns 0, or -1 with errno set. */
@@ -282,10 +282,10 @@ struct changes {
 	struct inodes *linked; /* the changed inodes that have several names */
 	int64_t files;
 	int64_t size_bytes;
-	int64_t hole_bytes;    /* the part of `size_bytes` that occupies no disk space */
-	bool first;	       /* there was no earlier pass */
-	bool follows;	       /* an earlier pass has succeeded */
-	bool unsynced;	       /* set by the caller: no sync follows the listing */
+	int64_t hole_bytes; /* the part of `size_bytes` that occupies no disk space */
+	bool first;	    /* there was no earlier pass */
+	bool follows;	    /* an earlier pass has succeeded */
+	bool unsynced;	    /* set by the caller: no sync follows the listing */
 };
 /* Compares `top` with the listing `name` in the directory `state`, and replaces that listing with
  * one in which the changes are pending. */
@@ -305,8 +305,8 @@ typedef int (*change_fn)(const struct change *change, void *userdata);
 /* Calls `fn` in the order of the scan. Returns 0, or the first negative errno. */
 int listing_each(const struct changes *changes, change_fn fn, void *userdata);
 /* Records that the receiver has the changes. */
-int listing_commit(const struct changes *changes, struct failure *failure);
-int listing_forget(int state, const char *name, struct failure *failure);
+[[nodiscard]] int listing_commit(const struct changes *changes, struct failure *failure);
+[[nodiscard]] int listing_forget(int state, const char *name, struct failure *failure);
 /* Removes the listings that no job has used for a day. */
 void listing_expire(int state);
 void changes_clear(struct changes *changes);

@@ -90,7 +90,7 @@ static void add_servers(struct build *build, const struct head *head,
 		    member_has_container(view_member(build->view, slot->machine), address))
 			server->address = xstrdup(address);
 		server->port = fact ? port_of(fact, port) : port->port;
-		server->state = fact && !fact->finished ? (int)state_of(fact->state) : SERVER_DOWN;
+		server->state = fact && !fact->finished ? state_of(fact->state) : SERVER_DOWN;
 		server->returning = fact && fact->returning;
 		server->unready = fallback_admits(service, fact);
 		/* Such a server is not awaited, or `scale` would stop an overloaded site. */

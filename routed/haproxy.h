@@ -45,10 +45,10 @@ struct actual_server {
 	char *backend, *name, *address;
 	char *instance; /* set by actual_add() */
 	int64_t port;
-	int state;	     /* enum server_state; HAProxy's `maint` is SERVER_DOWN */
-	bool failing;	     /* HAProxy has marked it as down */
-	int64_t connections; /* currently open */
-	int64_t changed_s;   /* seconds since its state last changed */
+	enum server_state state; /* HAProxy's `maint` is SERVER_DOWN */
+	bool failing;		 /* HAProxy has marked it as down */
+	int64_t connections;	 /* currently open */
+	int64_t changed_s;	 /* seconds since its state last changed */
 };
 struct actual {
 	int64_t pid;

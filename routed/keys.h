@@ -39,7 +39,7 @@ const char *keys_pem(const struct supply_item *item);
 /* Returns the SNI filter of a host in the supply, which ends with the host. The caller owns it. */
 char *keys_filter(const struct keys *keys, const char *host);
 /* Writes the crt-list for the table, and removes unused files. Returns 0 or a negative errno. */
-int keys_write(struct keys *keys, const struct table *table);
+[[nodiscard]] int keys_write(struct keys *keys, const struct table *table);
 
 /* --- loader.c: changes the certificates of the running HAProxy */
 

@@ -36,7 +36,7 @@ void state_apply(struct table *table, const struct view *view, const char *machi
 	const struct member *self = view_member(view, machine);
 
 	if (self)
-		table->state = (int)state_of(view, self);
+		table->state = state_of(view, self);
 	/* The visitors have nowhere else to go. */
 	if (table->state == GATEWAY_DRAINING && !is_any_ready(view))
 		table->state = GATEWAY_READY;

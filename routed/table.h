@@ -68,7 +68,7 @@ struct table_server {
 	char *machine;
 	char *address; /* IPv4 address; NULL if unknown */
 	int64_t port;
-	int state;    /* enum server_state */
+	enum server_state state;
 	bool far;     /* in another region, and the service prefers its replicas in this one */
 	bool unready; /* fallback_admits() it; its state is ready if no other server is */
 	/* The remaining fields are not saved. */
@@ -145,7 +145,7 @@ struct table {
 	/* Claimed hosts that must not reach another namespace: by their paths without a route, and
 	 * by the default route that is passed through. */
 	char **closed, **closed_tls;
-	int state;		   /* enum gateway_state */
+	enum gateway_state state;
 	struct route_trust *trust; /* of the cluster, or NULL */
 	bool taking_over; /* a deploy may have to give the ports back to a Compose project; not
 			     saved */

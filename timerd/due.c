@@ -29,7 +29,7 @@ static struct schedule_run *add_run(struct schedule_state *state, enum run_outco
 	}
 	run = array_add(state->runs, state->n_runs);
 	*run = (struct schedule_run){
-		.number = number, .outcome = (int)outcome, .due_s = due_s, .exit_code = -1
+		.number = number, .outcome = outcome, .due_s = due_s, .exit_code = -1
 	};
 	return run;
 }

@@ -189,7 +189,7 @@ static void store_result(struct run *run, const struct timetable_row *row)
 		codec_copy(&schedule_state_schema, row->state);
 	struct schedule_run *record = record_in(run, state);
 
-	record->outcome = (int)run->outcome;
+	record->outcome = run->outcome;
 	record->exit_code = MAX2(run->status, -1);
 	record->took = run->took_usec;
 	record->has_output = run->has_output;

@@ -106,7 +106,7 @@ void hijack_close(struct hijack *hijack);
 struct exec;
 /* Records a command before its start, so that the next agentd ends it if this one cannot. Returns 0
  * or a negative errno. */
-int exec_new(struct agentd *agentd, const char *id, struct exec **ret);
+[[nodiscard]] int exec_new(struct agentd *agentd, const char *id, struct exec **ret);
 void exec_signal(struct exec *exec, const char *container, pid_t pid, int number);
 /* Gives up the command, and ends it unless it has `exited`. Accepts NULL. */
 void exec_release(struct exec *exec, bool exited);

@@ -43,7 +43,7 @@ void seal_free_all(struct agentd *agentd)
 
 static void answer_state(struct seal *seal, enum step_state state)
 {
-	bus_call_ok(seal->call, &(struct volume_step){ .state = (int)state });
+	bus_call_ok(seal->call, &(struct volume_step){ .state = state });
 	seal_free(seal);
 }
 

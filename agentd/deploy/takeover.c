@@ -222,7 +222,7 @@ static void answer_step(struct bus_call *call, const struct stopped_project *pro
 	struct volume_step step = { .state = VOLUME_STEP_DONE };
 
 	if (project)
-		step.state = (int)originals_state(&project->originals, returns);
+		step.state = originals_state(&project->originals, returns);
 	if (project && step.state == VOLUME_STEP_FAILED) {
 		step.reason = project->originals.error;
 		step.hint = NEXT_REPEAT;

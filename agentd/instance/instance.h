@@ -398,7 +398,7 @@ void inheritance_discard(const struct control *control);
 
 /* --- orders.c: start requests, kept on disk with their secrets sealed */
 /* Returns 0 or a negative errno. */
-int order_save(const struct agentd *agentd, const struct agent_start *order);
+[[nodiscard]] int order_save(const struct agentd *agentd, const struct agent_start *order);
 /* Returns the saved request, owned by the caller, or NULL if it is missing or unreadable (which is
  * logged). */
 struct agent_start *order_load(const struct agentd *agentd, const char *instance);
@@ -409,18 +409,19 @@ char **orders_list(const struct agentd *agentd);
 /* --- files.c: a service's small files */
 char *files_directory(const struct agentd *agentd, const char *instance);
 /* Writes the non-secret files; secrets.c writes the secret files. */
-int files_write(const struct agentd *agentd, const char *instance, const struct service *service,
-		struct failure *failure);
+[[nodiscard]] int files_write(const struct agentd *agentd, const char *instance,
+			      const struct service *service, struct failure *failure);
 /* Returns the text of the machine's resolv.conf, which may be empty. The caller frees it. */
 char *files_read_resolver(void);
 /* Writes a container's resolv.conf and sets *ret_path, unless the engine's own file is suitable.
  * Returns 0, or a negative errno with `failure`. */
-int files_write_resolver(const struct container_context *context, const char *ns, char **ret_path,
-			 struct failure *failure);
+[[nodiscard]] int files_write_resolver(const struct container_context *context, const char *ns,
+				       char **ret_path, struct failure *failure);
 /* Writes a container's `hostname` and `hosts` if container_hides_hostname() holds. Returns 0, or a
  * negative errno with `failure`. */
-int files_write_hosts(const struct service *service, const struct container_context *context,
-		      struct failure *failure);
+[[nodiscard]] int files_write_hosts(const struct service *service,
+				    const struct container_context *context,
+				    struct failure *failure);
 void files_remove(const struct agentd *agentd, const char *instance);
 void container_context_fill(const struct agentd *agentd, struct container_context *context);
 

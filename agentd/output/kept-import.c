@@ -33,7 +33,7 @@ static int import_file(struct kept *kept, const char *path, const struct instanc
 	lines_feed(&lines, data, size);
 	segment->bytes = (int64_t)size;
 	segment->last_usec = log->saved_usec = (int64_t)st.st_mtime * 1000000;
-	log->kind = (int)kind;
+	log->kind = kind;
 	log->untimed = true;
 	kept_add(kept, steal(log));
 	return 0;

@@ -63,7 +63,7 @@ void kept_log_lose(struct kept_log *log, enum loss loss, int64_t until_usec)
 {
 	if (log->loss == LOSS_NONE)
 		log->lost_from_usec = log->first_usec;
-	log->loss = (int)loss;
+	log->loss = loss;
 	log->lost_until_usec = MAX2(log->lost_until_usec, until_usec);
 }
 

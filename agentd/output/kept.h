@@ -39,16 +39,16 @@ struct kept_segment {
 struct kept_log {
 	char *ns, *service, *instance, *deploy;
 	int64_t slot, epoch;
-	char *container;    /* its id; with `untimed`, that of the instance */
-	char *directory;    /* below the root of struct kept */
-	int kind;	    /* enum kept_kind */
+	char *container; /* its id; with `untimed`, that of the instance */
+	char *directory; /* below the root of struct kept */
+	enum kept_kind kind;
 	bool untimed;	    /* an earlier version has saved the lines, without their times */
 	int64_t limit;	    /* the service's `resources.log` */
 	int64_t first_usec; /* of the first line that agentd has seen */
 	int64_t saved_usec;
 	struct kept_segment *segments; /* oldest first */
 	size_t n_segments;
-	int loss; /* enum loss: why the lines between the next two times are missing */
+	enum loss loss; /* why the lines between the next two times are missing */
 	int64_t lost_from_usec, lost_until_usec;
 	int64_t torn_from_usec,
 		torn_until_usec; /* around the lines that Docker cannot read, or 0 */
@@ -144,7 +144,7 @@ struct log_line {
 	const char *stream;
 	bool cut;
 	size_t size;
-	char text[];
+	char text[] _counted_by_(size);
 };
 /* Selects lines; the fields apply in this order. */
 struct log_range {

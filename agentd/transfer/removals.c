@@ -68,7 +68,7 @@ static void finish(struct removal *removal, const char *hint, const char *reason
 	}
 	if (removal->deploy)
 		steps_notify(removal->agentd, removal->deploy, copy->ns, copy->volume,
-			     (enum step_state)removal->step.state);
+			     removal->step.state);
 	answer(removal);
 	if (keep)
 		timer_arm(removal->next, REMOVAL_KEEP_USEC);

@@ -8,7 +8,7 @@
 
 static void answer_state(struct bus_call *call, enum step_state state)
 {
-	bus_call_ok(call, &(const struct volume_step){ .state = (int)state });
+	bus_call_ok(call, &(const struct volume_step){ .state = state });
 }
 
 /* --- freeze and thaw; they leave the transfer's task alone, except for a failure */
@@ -156,7 +156,7 @@ static void on_original_listed(const struct map *volumes, const char *error, voi
 	transfer->inventory = NULL;
 	if (!original)
 		return;
-	if (record && !settling_is_unchanging((enum copy_state)record->state)) {
+	if (record && !settling_is_unchanging(record->state)) {
 		transfer_fail(transfer, NEXT_STATUS, "%s is %s", transfer->original,
 			      copy_state_names[record->state]);
 		return;

@@ -171,15 +171,14 @@ enum copy_state transfer_state(const struct transfer *transfer)
 {
 	const struct volume_copy *copy = record_of(transfer);
 
-	return copy ? (enum copy_state)copy->state : COPY_LIVE;
+	return copy ? copy->state : COPY_LIVE;
 }
 
 bool transfer_has_set(const struct transfer *transfer, enum copy_state state)
 {
 	const struct volume_copy *copy = record_of(transfer);
 
-	return copy && copy->state == (int)state &&
-	       streq(copy->deploy, transfer->order->command.deploy);
+	return copy && copy->state == state && streq(copy->deploy, transfer->order->command.deploy);
 }
 
 bool transfer_stored(struct transfer *transfer, int r)
@@ -222,7 +221,7 @@ bool transfer_keeps_listing(const struct transfer *transfer)
 struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind)
 {
 	return (struct volume_job){
-		.kind = (int)kind,
+		.kind = kind,
 		.path = transfer->agentd->config->btrfs_pool,
 		.name = transfer->name,
 		.listing = transfer->listing,
@@ -273,7 +272,7 @@ void transfer_step(struct transfer *transfer, const struct volume_step *step)
 		log_warning("%s", transfer->step.reason);
 	}
 	steps_notify(transfer->agentd, order->command.deploy, order->command.ns, order->volume,
-		     (enum step_state)step->state);
+		     step->state);
 }
 
 void transfer_fail(struct transfer *transfer, const char *hint, const char *format, ...)

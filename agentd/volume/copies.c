@@ -51,7 +51,7 @@ static struct copy_record *record_new(const char *ns, const char *volume, int64_
 	record->copy.ns = xstrdup(ns);
 	record->copy.volume = xstrdup(volume);
 	record->copy.generation = generation;
-	record->copy.state = (int)state;
+	record->copy.state = state;
 	return record;
 }
 
@@ -241,7 +241,7 @@ static int set_state(struct copies *copies, const struct agent_command *command,
 {
 	const struct copy_record *old = copies_record(copies, command->ns, volume, generation);
 	bool own = old && streq(old->copy.deploy, command->deploy);
-	enum copy_state from = old ? (enum copy_state)old->copy.state : COPY_LIVE;
+	enum copy_state from = old ? old->copy.state : COPY_LIVE;
 	struct copy_record *record;
 
 	if ((own && from == state) || (!old && state == COPY_CONFIRMED))
@@ -304,7 +304,7 @@ static struct copy_record *received(const struct copies *copies, const struct vo
 	    !streq(old->copy.deploy, order->command.deploy))
 		return NULL;
 	record = record_next(old);
-	record->copy.state = (int)state;
+	record->copy.state = state;
 	record->copy.resumable = false;
 	free(steal(record->copy.expires));
 	record->disposable = order->disposable;
@@ -454,6 +454,5 @@ int copies_undo(struct copies *copies, const struct agent_command *command, cons
 		return 1;
 	if (record->snapshot)
 		return copies_demote(copies, record);
-	return copies_settle(copies, command->ns, volume, generation,
-			     (enum copy_state)record->before);
+	return copies_settle(copies, command->ns, volume, generation, record->before);
 }

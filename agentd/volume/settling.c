@@ -26,7 +26,7 @@ bool settling_is_unchanging(enum copy_state state)
 
 bool settling_is_final(const struct volume_copy *copy)
 {
-	return settling_is_unchanging((enum copy_state)copy->state) || copy->expires;
+	return settling_is_unchanging(copy->state) || copy->expires;
 }
 
 /* An expiry in the far future was set by a wrong clock. */

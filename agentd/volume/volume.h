@@ -23,9 +23,9 @@ struct copy_record {
 	struct volume_copy copy;
 	int64_t store; /* generation of the store in which `copy.opened` counts */
 	int64_t epoch; /* of the deploy */
-	/* enum copy_state to return to if the deploy fails; COPY_RECEIVING: the deploy has created
+	/* The state to return to if the deploy fails; COPY_RECEIVING: the deploy has created
 	 * the copy. */
-	int before;
+	enum copy_state before;
 	bool disposable; /* see struct volume_order */
 	/* While a snapshot is being promoted: its own record, and the volume_record_key() of the
 	 * record that the commit replaces (NULL: none). */
@@ -122,7 +122,7 @@ int copies_demote(struct copies *copies, const struct copy_record *promoted);
 int copies_retire(struct copies *copies, const struct volume_copy *snapshot);
 /* Records that a container may write to a promoted copy, or to a received one, which a failed
  * deploy then keeps. */
-int copies_use(struct copies *copies, const struct copy_record *record);
+[[nodiscard]] int copies_use(struct copies *copies, const struct copy_record *record);
 /* Reverts what this deploy has set: a sealed, adopted or promoted copy gets its earlier state, and
  * a used one becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has
  * created, also a snapshot; the caller then removes it. */

@@ -200,8 +200,8 @@ static enum phase_result check(struct rollout *r)
 		move->survey.target = move->sides[SIDE_TARGET].rpc.answer;
 		if (captures_kind(r) == CAPTURE_EXPORT && !move->survey.standby &&
 		    !streq(move->survey.from, move->survey.to))
-			move->survey.driver = (int)move_site_driver(
-				(enum volume_driver)move->survey.driver, move->survey.target);
+			move->survey.driver =
+				move_site_driver(move->survey.driver, move->survey.target);
 		if (captures_kind(r) == CAPTURE_STANDBY)
 			move->survey.claim = CLAIM_SPARE;
 		else if (room_claim_of(r->request->verb) == CLAIM_RECOVERY)

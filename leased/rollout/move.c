@@ -172,7 +172,7 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 				  !(subject == SUBJECT_COPY_ABORT && r->cancelled && !r->yielded);
 		order.fits = move->fits;
 		order.needed_bytes = move->needed_bytes;
-		order.claim = (int)survey->claim;
+		order.claim = survey->claim;
 		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;
 	}
 	if (which == SIDE_TARGET && survey->role == ROLE_SNAPSHOT) {

@@ -38,13 +38,13 @@ int file_read(const char *path, size_t max, char **ret_text, size_t *ret_size);
 /* Like file_read(), from an open descriptor, which stays open. */
 int fd_read(int fd, size_t max, char **ret_text, size_t *ret_size);
 /* Writes all bytes, retrying after short writes. Returns 0 or a negative errno. */
-int fd_write(int fd, const void *bytes, size_t size);
+[[nodiscard]] int fd_write(int fd, const void *bytes, size_t size);
 /* Writes a temporary file, syncs it and renames it, so that readers see either the complete old or
  * the complete new file, even after a power failure. Returns 0 or a negative errno. */
-int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode);
+[[nodiscard]] int file_write_atomic(const char *path, const void *data, size_t size, unsigned mode);
 /* Like file_write_atomic, but follows symbolic links and preserves mode and owner. `mode` applies
  * only to a new file. */
-int file_replace(const char *path, const void *data, size_t size, unsigned mode);
+[[nodiscard]] int file_replace(const char *path, const void *data, size_t size, unsigned mode);
 /* Creates the directory and its missing parents, each with `mode`. Returns 0 or a negative
  * errno. */
 int directory_make(const char *path, unsigned mode);

@@ -4,6 +4,7 @@
 
 #include <stdarg.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -13,12 +14,13 @@
  * function. */
 #define _cleanup_(fn) __attribute__((cleanup(fn), unused))
 #define _printf_(fmt, first) __attribute__((format(printf, fmt, first)))
+#define _counted_by_(member) __attribute__((counted_by(member)))
 #define _unused_ __attribute__((unused))
 #define _noreturn_ __attribute__((noreturn))
 
 #define MEM_EXIT_CODE 71 /* exit code when memory is exhausted */
 
-#define ARRAY_SIZE(a) (sizeof(a) / sizeof((a)[0]))
+#define ARRAY_SIZE(a) countof(a)
 #define MIN2(a, b) ((a) < (b) ? (a) : (b))
 #define MAX2(a, b) ((a) > (b) ? (a) : (b))
 

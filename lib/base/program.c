@@ -172,7 +172,7 @@ _noreturn_ static void run_child(const struct program_options *options,
 	if (options->report)
 		options->report(options->argv[0], -r);
 	else
-		fd_write(errors, &r, sizeof(r));
+		(void)fd_write(errors, &r, sizeof(r)); /* the exit code also reports it */
 	_exit(PROGRAM_NOT_STARTED);
 }
 

@@ -21,7 +21,7 @@ enum codec_type {
 	CODEC_BOOL,	/* bool */
 	CODEC_INT,	/* int64_t within [min, max] */
 	CODEC_REAL,	/* double within [min, max] */
-	CODEC_ENUM,	/* int: index into `names` */
+	CODEC_ENUM,	/* an enum of the size of an int, or an int: index into `names` */
 	CODEC_DURATION, /* uint64_t microseconds within [min, max]; `10s` in JSON */
 	CODEC_SIZE,	/* uint64_t bytes within [min, max]; `64M` or a number in JSON */
 	CODEC_STRV,	/* char **, NULL-terminated */
@@ -139,12 +139,21 @@ struct codec_schema {
  * limit. Without the limit, a forged value could leave no room for further increments. */
 #define EPOCH_MAX (1ll << 56)
 
+/* Refuses an enum of another size, because the codec reads and writes it as an int. */
+#define FIELD_OFFSET(type_, member, codec)                                          \
+	(offsetof(type_, member) +                                                  \
+	 0 * sizeof(struct {                                                        \
+		 static_assert((codec) != CODEC_ENUM ||                             \
+				       sizeof(((type_ *)0)->member) == sizeof(int), \
+			       "a CODEC_ENUM member must have the size of an int"); \
+		 char unused;                                                       \
+	 }))
 /* Macros that define rows, such as FIELD(struct port, port, CODEC_INT, .min = 1, .max = 65535). The
  * JSON key is the name of the member, except with FIELD_KEY. */
 #define FIELD(type_, member, codec, ...) \
-	{ .key = #member, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+	{ .key = #member, .type = codec, .offset = FIELD_OFFSET(type_, member, codec), __VA_ARGS__ }
 #define FIELD_KEY(type_, member, key_, codec, ...) \
-	{ .key = key_, .type = codec, .offset = offsetof(type_, member), __VA_ARGS__ }
+	{ .key = key_, .type = codec, .offset = FIELD_OFFSET(type_, member, codec), __VA_ARGS__ }
 #define FIELD_LIST(type_, member, count_, codec, schema_, ...) \
 	{ .key = #member,                                      \
 	  .type = codec,                                       \

@@ -28,8 +28,8 @@ const char *challenge_current(struct challenges *challenges, uint64_t now_usec);
 bool challenge_known(struct challenges *challenges, const char *text, uint64_t now_usec);
 /* Accepts a request whose signature is valid. Returns false if the challenge is outdated, or a
  * request with this reply subject was accepted before. */
-bool challenge_accept(struct challenges *challenges, const char *text, const char *reply,
-		      uint64_t now_usec);
+[[nodiscard]] bool challenge_accept(struct challenges *challenges, const char *text,
+				    const char *reply, uint64_t now_usec);
 void challenge_clear(struct challenges *challenges);
 
 #endif

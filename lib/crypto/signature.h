@@ -30,9 +30,9 @@ char *signature_public_key(const char *private_key);
  * rejected. */
 bool signature_key_valid(const char *public_key);
 /* Signs `text`; the caller owns the result. Returns NULL if `private_key` is not a key. */
-char *signature_make(const char *private_key, const char *text);
+[[nodiscard]] char *signature_make(const char *private_key, const char *text);
 /* Whether the owner of `public_key` has signed this text. */
-bool signature_valid(const char *public_key, const char *text, const char *signature);
+[[nodiscard]] bool signature_valid(const char *public_key, const char *text, const char *signature);
 /* Wipes and frees the key. Accepts NULL. */
 void signature_key_free(char *private_key);
 DEFINE_CLEANUP(char, signature_key_free);

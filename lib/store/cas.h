@@ -37,8 +37,9 @@ struct cas;
 /* `fn` is called once, after cas_append() has returned, unless the writer is freed first. `waiting`
  * (may be NULL) is called once when the store does not answer, and again when the store reports an
  * error. */
-struct cas *cas_append(struct bus *bus, const struct cas_options *options, cas_fn fn,
-		       void (*waiting)(const char *why, void *userdata), void *userdata);
+[[nodiscard]] struct cas *cas_append(struct bus *bus, const struct cas_options *options, cas_fn fn,
+				     void (*waiting)(const char *why, void *userdata),
+				     void *userdata);
 /* Extends the deadline after a renewal of the lease. CAS_MAX_USEC still counts from the first
  * attempt. */
 void cas_extend(struct cas *cas, uint64_t deadline_usec);

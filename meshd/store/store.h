@@ -239,9 +239,9 @@ void intent_read(struct meshd *meshd, enum subject_id subject, const char *id, s
 		 void *userdata, struct bus_request **ret);
 /* Appends `record` if the subject's last sequence is `expected`, like cas_append(). `nonce` points
  * to the record's nonce field, which is given a new value first. */
-struct cas *intent_write(struct meshd *meshd, enum subject_id subject, const char *id,
-			 const struct codec_schema *schema, void *record, char **nonce,
-			 uint64_t expected, cas_fn fn, void *userdata);
+[[nodiscard]] struct cas *intent_write(struct meshd *meshd, enum subject_id subject, const char *id,
+				       const struct codec_schema *schema, void *record,
+				       char **nonce, uint64_t expected, cas_fn fn, void *userdata);
 
 /* --- operations.c: runs several stream changes and waits for all of them */
 
@@ -279,13 +279,15 @@ struct snapshot_copy;
  * free the copy. */
 typedef void (*snapshot_copy_fn)(const struct failure *failure, json_t *state, void *userdata);
 /* `fd` is borrowed until the copy is freed. */
-struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain, const char *stream, int fd,
-				    snapshot_copy_fn fn, void *userdata);
+[[nodiscard]] struct snapshot_copy *snapshot_save(struct bus *bus, const char *domain,
+						  const char *stream, int fd, snapshot_copy_fn fn,
+						  void *userdata);
 /* Restores the stream described by `config`; the stream must not exist yet. Fails with
  * FAILURE_NOT_READY if the server refuses to start the restore, and with FAILURE_INVALID if the
  * server is too old for the snapshot. */
-struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json_t *config,
-				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
+[[nodiscard]] struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain,
+						     json_t *config, json_t *state, int fd,
+						     snapshot_copy_fn fn, void *userdata);
 void snapshot_copy_free(struct snapshot_copy *copy);
 
 /* --- lost-compare.c: finds the entries of an outdated mirror that the store lacks (pure) */

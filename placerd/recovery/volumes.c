@@ -270,7 +270,7 @@ static struct risk_volume row_of(const struct planned_failover *failover,
 		if (!row.to && streq(failover->placement.fills[i].fill.volume, row.volume))
 			row.to = xstrdup(failover->placement.fills[i].fill.machine);
 	if (used) {
-		row.copy = (int)kind_of(used);
+		row.copy = kind_of(used);
 		row.taken = xstrdup(used->taken);
 	}
 	return row;

@@ -45,7 +45,8 @@ char *context_name_from(const char *text);
 /* Returns the contents of the file; free it with signature_key_free(). */
 char *context_text(const struct context *context);
 int context_make_directory(struct failure *failure);
-int context_save(const char *name, const struct context *context, struct failure *failure);
+[[nodiscard]] int context_save(const char *name, const struct context *context,
+			       struct failure *failure);
 /* Appends the options with which a child reaches this command's cluster with its rights, also after
  * a later `context use`. Returns 0, or an exit code after printing an error. */
 int context_pin(const struct global_options *options, char ***argv);

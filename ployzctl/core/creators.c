@@ -5,7 +5,7 @@
 
 static bool change(struct ployzctl *ctl, const char *name, enum schedule_action action)
 {
-	const struct schedule_ref ref = { .name = (char *)name, .action = (int)action };
+	const struct schedule_ref ref = { .name = (char *)name, .action = action };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (await_answer(ctl, SUBJECT_SCHEDULE_CHANGE, &ref, CHANGE_USEC, NULL, &failure) < 0) {

@@ -31,7 +31,7 @@ struct lan_frame {
 	uint64_t due_usec; /* CLOCK_BOOTTIME */
 	unsigned from, to; /* port numbers */
 	size_t size;
-	unsigned char bytes[];
+	unsigned char bytes[] _counted_by_(size);
 };
 TAILQ_HEAD(lan_frames, lan_frame);
 

@@ -52,8 +52,8 @@ int64_t migration_last(struct bus *bus);
 /* Reads all entries of a store of format 1. */
 int migration_read(struct bus *bus, struct migration_store *old, struct failure *failure);
 /* Replaces the streams of format 1 with those of `migration`, as the store with this id. */
-int migration_write(struct bus *bus, const struct migration *migration, const char *id,
-		    struct failure *failure);
+[[nodiscard]] int migration_write(struct bus *bus, const struct migration *migration,
+				  const char *id, struct failure *failure);
 
 /* --- migration-server.c: a private nats-server for the data directory `data` */
 

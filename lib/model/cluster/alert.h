@@ -24,7 +24,7 @@ extern const char *const alert_format_names[];
 struct alert {
 	char *name;
 	bool removed;
-	int format;	 /* enum alert_format */
+	enum alert_format format;
 	char *webhook;	 /* only the host of the URL; NULL: there is none */
 	char *heartbeat; /* likewise */
 	int64_t version; /* of the secret */

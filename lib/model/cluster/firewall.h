@@ -36,7 +36,7 @@ enum firewall_purpose {
 	FIREWALL_FOR_TAKEOVER, /* the ports of the request's routes */
 };
 struct firewall_request {
-	int purpose; /* enum firewall_purpose */
+	enum firewall_purpose purpose;
 	bool http, tls;
 	char **listens; /* the ports of tcp routes */
 };

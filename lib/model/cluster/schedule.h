@@ -40,9 +40,9 @@ struct schedule_record {
 	char *creator; /* the operator whose scopes the runs have; NULL for a job */
 	char *id;      /* differs from that of an earlier schedule with this name */
 	bool paused;
-	char *branch;		/* of a job: as from head_branch() */
-	int64_t first_revision; /* of a job: as in the head of its namespace */
-	int action;		/* enum schedule_action: what this entry has done */
+	char *branch;		     /* of a job: as from head_branch() */
+	int64_t first_revision;	     /* of a job: as in the head of its namespace */
+	enum schedule_action action; /* what this entry has done */
 	char *operator_;
 	char *at;    /* RFC 3339 */
 	char *nonce; /* identifies this write */
@@ -53,8 +53,8 @@ enum run_outcome { RUN_RUNNING, RUN_SUCCEEDED, RUN_FAILED, RUN_MISSED, RUN_UNKNO
 extern const char *const run_outcome_names[];
 
 struct schedule_run {
-	int64_t number;	    /* starts at 1 */
-	int outcome;	    /* enum run_outcome */
+	int64_t number; /* starts at 1 */
+	enum run_outcome outcome;
 	int64_t due_s;	    /* since the epoch; for `schedule run`, the time of that command */
 	int64_t last_due_s; /* one record stands for all due times in a row without a run */
 	char *operator_;    /* who has used `schedule run`, or NULL */
@@ -82,8 +82,8 @@ DEFINE_MODEL(schedule_state);
 /* The request for timerd.schedule.change, .run and .output. */
 struct schedule_ref {
 	char *name;
-	int action;	/* .change: enum schedule_action */
-	int64_t number; /* .output: of the run */
+	enum schedule_action action; /* .change */
+	int64_t number;		     /* .output: of the run */
 	char *operator_;
 };
 struct schedule_output {

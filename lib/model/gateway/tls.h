@@ -15,7 +15,7 @@ enum attempt_state {
 	ATTEMPT_FAILED,
 };
 struct cert_attempt {
-	int state;	  /* enum attempt_state */
+	enum attempt_state state;
 	char *machine;	  /* the machine that made it */
 	char *error;	  /* `REASON; NEXT STEP` */
 	char *step;	  /* the next step with which `error` ends, or NULL */
@@ -109,7 +109,7 @@ struct cert_view {
 	char *host;
 	char *ns;
 	char *kind; /* acme, local, or `secret NAME` */
-	int state;  /* enum cert_state */
+	enum cert_state state;
 	struct certificate certificate;
 	bool usable;	 /* it has not expired, and is from the issuer that the route asks for */
 	int64_t renew_s; /* when the next attempt is due; 0: never */

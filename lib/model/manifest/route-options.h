@@ -27,13 +27,13 @@ struct route_tls {
 };
 struct route_options {
 	struct route_tls tls;
-	int plain;     /* enum plain_mode: what happens to a request without TLS */
-	uint64_t hsts; /* µs; 0: no header */
+	enum plain_mode plain; /* what happens to a request without TLS */
+	uint64_t hsts;	       /* µs; 0: no header */
 	char *redirect;
 	struct setting *auth; /* a secret with lines USER:PASSWORD, or NULL */
 	char **allow;	      /* networks; NULL: all */
 	uint64_t timeout;     /* µs; 0: the gateway's default */
-	int protocol;	      /* enum backend_protocol */
+	enum backend_protocol protocol;
 	bool proxy_protocol;
 	bool sticky, compress;
 	int max_errors; /* 0: the default; read it with route_max_errors() */

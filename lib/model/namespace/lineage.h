@@ -12,7 +12,7 @@ struct fill {
 	 * a branch the live copy of the source's volume. */
 	char *from;
 	int64_t generation;
-	int driver;	/* enum volume_driver */
+	enum volume_driver driver;
 	char *snapshot; /* its name; NULL: it is live */
 	bool chosen;	/* the operator has named its generation, so it need not be an ancestor */
 	bool temporary; /* the snapshot was made for this deploy, and need not outlast it */

@@ -16,7 +16,7 @@ struct record_position {
 
 struct record_count {
 	char *ns;
-	int phase; /* enum deploy_phase */
+	enum deploy_phase phase;
 	int64_t count;
 	char *at; /* of the last one */
 };

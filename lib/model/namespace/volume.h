@@ -41,16 +41,16 @@ extern const char *const capture_kind_names[];
 #define STANDBY_NAME "standby"
 /* What a snapshot has captured. */
 struct capture {
-	int kind; /* enum capture_kind */
+	enum capture_kind kind;
 	char *name;
 	int64_t revision; /* that was committed */
 	char *taken;	  /* RFC 3339; only for display, because clocks differ */
 	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
 	int64_t source;	  /* generation of the copy that was read; 0: not known */
-	int proof;	  /* enum proof */
-	bool written;	  /* a deploy that promoted it has started a container on it */
-	char *mark;	  /* the site of the mark that it has left at its source, or NULL */
-	int64_t bytes;	  /* its disk space; 0: not known */
+	enum proof proof;
+	bool written;  /* a deploy that promoted it has started a container on it */
+	char *mark;    /* the site of the mark that it has left at its source, or NULL */
+	int64_t bytes; /* its disk space; 0: not known */
 	/* For a standby whose volume has since lost most of its data: when it is deleted; RFC 3339.
 	 */
 	char *held;
@@ -77,7 +77,7 @@ struct volume_copy {
 	char *ns;
 	char *volume;
 	int64_t generation;
-	int state;	/* enum copy_state */
+	enum copy_state state;
 	char *deploy;	/* deploy that set the state; NULL: the copy has always been live */
 	int64_t opened; /* sequence of that deploy's opening entry */
 	char *since;	/* when the state was set; RFC 3339 */
@@ -89,7 +89,7 @@ struct volume_copy {
 	/* The remaining fields are observed, and never stored. */
 	struct capture_marks *marks; /* NULL: it has none */
 	char *engine_name;
-	int driver;	  /* enum volume_driver */
+	enum volume_driver driver;
 	bool reflink;	  /* its file system can share the blocks of files */
 	bool in_memory;	  /* it is on a tmpfs, where passes cannot detect changes */
 	bool guarded;	  /* it has a standby, so nothing starts on it before the head is read */
@@ -144,7 +144,7 @@ struct volume_order {
 	/* The namespace of a copy that the deploy only reads. For clone, it is that of `basis`. */
 	char *origin;
 	/* The remaining fields describe the new copy. */
-	int driver;	/* enum volume_driver */
+	enum volume_driver driver;
 	uint64_t quota; /* bytes; 0: none */
 	/* Generation of the volume on this machine: for clone the original, for receive a similar
 	 * copy that shortens the first pass; 0: none. */
@@ -154,8 +154,8 @@ struct volume_order {
 	bool disposable; /* a failed deploy removes it even if a container has run on it */
 	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
 	bool fits;	 /* it has room beside the machine's superseded standbys */
-	int64_t needed_bytes;	     /* the room that it takes, for which old images are deleted */
-	int claim;		     /* enum room_claim */
+	int64_t needed_bytes; /* the room that it takes, for which old images are deleted */
+	enum room_claim claim;
 	bool exported;		     /* for keep: the standby is about to be exported */
 	bool offsite;		     /* for guard: the capture also leaves the mark of a backup */
 	uint64_t max_pause;	     /* for freeze: µs; 0: FREEZE_USEC */
@@ -201,7 +201,7 @@ enum step_state { VOLUME_STEP_RUNNING, VOLUME_STEP_DONE, VOLUME_STEP_FAILED };
 extern const char *const step_state_names[];
 /* The state of a command about a copy. The command is repeated until the state is final. */
 struct volume_step {
-	int state;	       /* enum step_state */
+	enum step_state state;
 	char *reason;	       /* set in VOLUME_STEP_FAILED */
 	char *hint;	       /* next step for `reason`, or NULL */
 	char *warning;	       /* adopt: about the room that is left, or NULL */
@@ -224,7 +224,7 @@ struct volume_step {
 };
 /* A copy as the operator saw it before confirming its removal. */
 struct volume_shown {
-	int state;    /* enum copy_state */
+	enum copy_state state;
 	char *deploy; /* this field and the next are those of struct volume_copy */
 	char *since;
 	int64_t sequence; /* of the namespace's last commit, which may be the command's own */
@@ -260,7 +260,7 @@ struct volume_archive {
  * it replaces a record; neither has figures. */
 enum move_kind { MOVE_COPY, MOVE_REMOVE, MOVE_ADOPT, MOVE_RESTORE, MOVE_BRANCH, MOVE_IMPORT };
 struct volume_move {
-	int kind; /* enum move_kind */
+	enum move_kind kind;
 	char *ns;
 	char *volume;
 	char *deploy;
@@ -275,8 +275,8 @@ struct volume_move {
 	int64_t sent_bytes; /* of all passes */
 	int64_t passes;	    /* includes the final pass */
 	char *digest;
-	char *contents;	  /* digest of the files' bytes, for PROOF_CONTENTS */
-	int proof;	  /* enum proof */
+	char *contents; /* digest of the files' bytes, for PROOF_CONTENTS */
+	enum proof proof;
 	bool in_place;	  /* the snapshot itself has become the volume */
 	int64_t copy_ms;  /* the passes while the services ran */
 	int64_t final_ms; /* the final pass and the confirmation */

@@ -40,10 +40,10 @@ extern const char *const risk_copy_names[];
 /* A volume on a lost machine. */
 struct risk_volume {
 	char *ns, *volume, *machine;
-	int copy;	/* enum risk_copy: the one that the commands use */
-	char *to;	/* the machine that has the volume afterwards, or NULL */
-	char *taken;	/* the time of the copy's data, RFC 3339; NULL: not known */
-	char **refused; /* why each newer copy cannot be used */
+	enum risk_copy copy; /* the one that the commands use */
+	char *to;	     /* the machine that has the volume afterwards, or NULL */
+	char *taken;	     /* the time of the copy's data, RFC 3339; NULL: not known */
+	char **refused;	     /* why each newer copy cannot be used */
 };
 /* The deploy with which `failover` brings a namespace back. */
 struct risk_deploy {

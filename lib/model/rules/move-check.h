@@ -31,9 +31,9 @@ struct move_survey {
 	const char *to_ns; /* of the new copy */
 	const char *volume;
 	const char *from, *to;
-	const char *original; /* in a takeover: the engine volume or path that is the source */
-	int64_t generation;   /* of the source */
-	int driver;	      /* enum volume_driver of the new copy */
+	const char *original;	   /* in a takeover: the engine volume or path that is the source */
+	int64_t generation;	   /* of the source */
+	enum volume_driver driver; /* of the new copy */
 	const struct volume_listed *source; /* includes the sizes */
 	const struct volume_listed *target; /* includes them if it has a partial copy */
 	const struct fill *fill;	    /* NULL unless the plan has one for this copy */

@@ -79,8 +79,7 @@ static struct move_survey best_site(struct choice *choice, const struct move_sur
 			continue;
 		survey.to = site->member->id;
 		survey.target = site->listed;
-		survey.driver =
-			(int)move_site_driver((enum volume_driver)home->driver, site->listed);
+		survey.driver = move_site_driver((enum volume_driver)home->driver, site->listed);
 		if (move_check_ends(&survey, NULL) == 0 &&
 		    room_left(choice, &survey) > room_left(choice, &best))
 			best = survey;

@@ -62,7 +62,7 @@ enum job_kind {
 extern const char *const job_kind_names[];
 
 struct volume_job {
-	int kind;   /* enum job_kind */
+	enum job_kind kind;
 	char *path; /* the volume's directory, as the engine reports it */
 	/* The directory to copy; for JOB_RECEIVE a similar one, and for JOB_STREAM_RECEIVE its
 	 * subvolume; for JOB_CHECK the pool. */

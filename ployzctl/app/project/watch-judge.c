@@ -392,7 +392,7 @@ static char *why_unknown(const struct watch_sample *sample)
 static void judge_rows(struct watch_judge *judge, const struct watch_sample *sample)
 {
 	struct watch_result *result = judge->result;
-	int verdict = WATCH_GOOD;
+	enum watch_verdict verdict = WATCH_GOOD;
 
 	if (!result->n_routes && !result->n_services)
 		add_rows(judge, sample->head);
@@ -407,8 +407,7 @@ static void judge_rows(struct watch_judge *judge, const struct watch_sample *sam
 		judge_service(judge, sample, &result->services[i]);
 		verdict = MAX2(verdict, result->services[i].verdict);
 	}
-	conclude(result, (enum watch_verdict)verdict,
-		 verdict == WATCH_UNKNOWN ? why_unknown(sample) : NULL);
+	conclude(result, verdict, verdict == WATCH_UNKNOWN ? why_unknown(sample) : NULL);
 }
 
 bool watch_judge(struct watch_judge *judge, const struct watch_sample *sample)

@@ -201,7 +201,7 @@ static char *regression_step(const struct watch_result *result)
 {
 	const long long to = result->revision - 1;
 
-	switch ((enum watch_rollback)result->rollback) {
+	switch (result->rollback) {
 	case ROLLBACK_DONE:
 		return xasprintf("it was rolled back to revision %lld, and the volumes keep their "
 				 "current data",

@@ -38,7 +38,7 @@ struct watch_requests {
 };
 struct watch_route {
 	char *key, *service;
-	int verdict; /* enum watch_verdict */
+	enum watch_verdict verdict;
 	int64_t max_errors;
 	struct watch_requests before, after;
 	char *instance, *next;
@@ -55,7 +55,7 @@ struct watch_replicas {
 };
 struct watch_service {
 	char *name;
-	int verdict; /* enum watch_verdict */
+	enum watch_verdict verdict;
 	int64_t restarts;
 	char *reason;
 	struct watch_replicas before, after;
@@ -63,7 +63,7 @@ struct watch_service {
 struct watch_result {
 	char *ns, *deploy;
 	int64_t revision;
-	int verdict; /* enum watch_verdict */
+	enum watch_verdict verdict;
 	char *reason;
 	int64_t watched_ms;
 	struct watch_route *routes;
@@ -71,7 +71,7 @@ struct watch_result {
 	struct watch_service *services;
 	size_t n_services;
 	char **logs;
-	int rollback; /* enum watch_rollback */
+	enum watch_rollback rollback;
 };
 DEFINE_MODEL(watch_result);
 

@@ -324,7 +324,7 @@ bool alert_message(const struct alert_order *order, const struct alert *alert, c
 		return false;
 	title = title_of(order, alert, n);
 	*ret = (struct alert_message){ .type = "application/json" };
-	switch ((enum alert_format)alert->format) {
+	switch (alert->format) {
 	case ALERT_JSON:
 		ret->body = json_body(order, alert, title, now);
 		break;

@@ -117,7 +117,7 @@ int verb_schedule_add(struct ployzctl *ctl, const struct command *command)
 
 static int change(struct ployzctl *ctl, char *name, enum schedule_action action, const char *done)
 {
-	const struct schedule_ref ref = { .name = name, .action = (int)action };
+	const struct schedule_ref ref = { .name = name, .action = action };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const int code = ctl->bus ? 0 : session_open(ctl);
 

@@ -171,7 +171,7 @@ static int compare_found(const void *a, const void *b)
 static void subtract(struct record_index *index, const struct deploy *record)
 {
 	for (size_t i = 0; i < index->n_settled; i++)
-		if (index->settled[i].phase == record->phase &&
+		if (index->settled[i].phase == (enum deploy_phase)record->phase &&
 		    streq(index->settled[i].ns, record->ns))
 			index->settled[i].count--;
 }

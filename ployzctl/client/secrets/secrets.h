@@ -64,7 +64,7 @@ int secret_copies_new(struct ployzctl *ctl, const struct secrets *list, const st
 /* Adds a version to those that are stored. With `is_new`, secret_copies_undo() removes its secret.
  */
 void secret_copies_add(struct secret_copies *copies, const struct secret_set *set, bool is_new);
-int secret_copies_store(struct secret_copies *copies);
+[[nodiscard]] int secret_copies_store(struct secret_copies *copies);
 /* Removes the secrets that it has stored. */
 void secret_copies_undo(struct secret_copies *copies);
 void secret_copies_free(struct secret_copies *copies);
@@ -97,7 +97,7 @@ void secret_input_clear(struct secret_input *set);
 int secret_send_change(struct ployzctl *ctl, enum subject_id subject, const void *request,
 		       struct secret_stored **ret);
 /* Stores the value in the open session. The caller owns *ret. Returns like secret_send_change(). */
-int secret_input_send(const struct secret_input *set, struct secret_stored **ret);
+[[nodiscard]] int secret_input_send(const struct secret_input *set, struct secret_stored **ret);
 
 /* --- disclosure.c: the values that removed machines know */
 

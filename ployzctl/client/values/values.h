@@ -90,7 +90,7 @@ int versions_compare(struct secret_reader *reader, const struct setting *setting
 /* Marks the new versions of a branch that have only values of its source as copies, so that a
  * later branch of that name need not ask for them. `own` names the secrets that stay its own. */
 void versions_mark_copies(struct values *values, const char *source, char *const *own);
-int versions_store(const struct values *values);
+[[nodiscard]] int versions_store(const struct values *values);
 /* Returns the digest that operators see: `digest`, extended to the values that the deploy will
  * store. The caller frees it. */
 char *versions_bind(const struct values *values, const char *digest);

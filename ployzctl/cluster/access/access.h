@@ -18,12 +18,12 @@ bool reseal_is_sole_holder(const struct keyring *keyring, const struct secret *s
 /* Returns the id (borrowed) of the member with this id or name, or NULL. */
 const char *reseal_member(const struct keyring *keyring, const char *machine);
 /* Seals every version of the secret that a member can decrypt to all members. */
-int reseal_secret(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
-		  struct failure *failure);
+[[nodiscard]] int reseal_secret(struct ployzctl *ctl, const struct keyring *keyring,
+				const struct secret *secret, struct failure *failure);
 /* Seals the secrets that match `ns` and `name` (NULL matches all) and lack a member, and prints a
  * line for each. Continues after a failure. Returns the exit code. */
-int reseal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
-	       const char *name);
+[[nodiscard]] int reseal_all(struct ployzctl *ctl, const struct keyring *keyring, const char *ns,
+			     const char *name);
 
 /* --- machine-keys.c */
 
@@ -39,7 +39,7 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
  * after printing an error. */
 int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
 /* Each of these functions runs a session and returns its exit code. */
-int secret_input_store(const struct secret_input *set);
+[[nodiscard]] int secret_input_store(const struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
 int secret_list(struct ployzctl *ctl, const char *ns, bool registries);
 extern const struct verb_options options_secret_set;

@@ -72,9 +72,9 @@ struct backup_file;
 /* Creates a temporary file, which backup_file_commit renames to `path`. */
 int backup_file_create(const char *path, const char *public_key, struct backup_file **ret,
 		       struct failure *failure);
-int backup_file_write(struct backup_file *file, enum frame_kind kind, const void *data, size_t size,
-		      struct failure *failure);
-int backup_file_commit(struct backup_file *file, struct failure *failure);
+[[nodiscard]] int backup_file_write(struct backup_file *file, enum frame_kind kind,
+				    const void *data, size_t size, struct failure *failure);
+[[nodiscard]] int backup_file_commit(struct backup_file *file, struct failure *failure);
 int backup_file_open(const char *path, const char *private_key, struct backup_file **ret,
 		     struct failure *failure);
 int backup_file_read(struct backup_file *file, struct frame *ret, struct failure *failure);

@@ -14,7 +14,7 @@ void download_fault_clear(struct download_fault *fault)
 
 static enum part_fault fault_of(const struct remote_task *task)
 {
-	return task->answer ? (enum part_fault)task->answer->fault : PART_NO_FAULT;
+	return task->answer ? task->answer->fault : PART_NO_FAULT;
 }
 
 static bool is_damaged(const struct repository *repository, const struct part *part,

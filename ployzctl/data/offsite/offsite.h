@@ -43,13 +43,13 @@ DEFINE_MODEL(offsite_settings);
 /* Both return 0, or an exit code after printing an error. `next` is the step for a file of another
  * kind. The second replaces no file. */
 int settings_read_file(const char *path, const char *next, struct recovery **ret);
-int settings_write_file(const char *path, const struct recovery *recovery);
+[[nodiscard]] int settings_write_file(const char *path, const struct recovery *recovery);
 /* Sets *ret to the cluster's settings, or to NULL if it has none. */
 int settings_read(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);
 /* Like settings_read(), but fails without settings. */
 int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);
 /* Returns 0, or an exit code after printing an error. */
-int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings);
+[[nodiscard]] int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings);
 
 /* --- backup-list.c (pure): the backups that the tags of a repository's snapshots describe */
 
@@ -237,7 +237,7 @@ struct turn {
  * caller clears `ret` in every case. */
 int turn_take(struct ployzctl *ctl, struct turn *ret, struct failure *failure);
 /* Records that restic runs on this host, unless `beside_lock` is set. */
-int turn_add_host(struct turn *turn, const char *host, struct failure *failure);
+[[nodiscard]] int turn_add_host(struct turn *turn, const char *host, struct failure *failure);
 void turn_forget_hosts(struct turn *turn);
 /* Makes the state that of this repository, unless it already is. */
 void turn_use_repository(struct turn *turn, const char *repository);

@@ -102,14 +102,15 @@ int offsite_cannot(int r, struct failure *failure, const char *format, ...) _pri
 /* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
  * reason. */
 
-int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
-		      struct part *part, struct failure *failure);
-int transfer_put_volume(const struct repository *repository, char *const *tags, const char *machine,
-			const struct volume_archive *export, struct part *part,
-			struct failure *failure);
+[[nodiscard]] int transfer_put_text(const struct repository *repository, char *const *tags,
+				    const char *text, struct part *part, struct failure *failure);
+[[nodiscard]] int transfer_put_volume(const struct repository *repository, char *const *tags,
+				      const char *machine, const struct volume_archive *export,
+				      struct part *part, struct failure *failure);
 /* `id` is the image's id on that machine. */
-int transfer_put_image(const struct repository *repository, char *const *tags, const char *machine,
-		       const char *id, struct part *part, struct failure *failure);
+[[nodiscard]] int transfer_put_image(const struct repository *repository, char *const *tags,
+				     const char *machine, const char *id, struct part *part,
+				     struct failure *failure);
 /* Returns the name that the archive of an image gives it. The caller owns the name. */
 char *transfer_image_name(const char *id);
 
@@ -127,8 +128,8 @@ int transfer_get(const struct repository *repository, const struct part *part,
 /* After the pump has read to the end: checks that it has got the part. */
 int transfer_check(struct retrieval *retrieval, struct failure *failure);
 /* Reads the part to its end, and checks it. */
-int transfer_verify(const struct repository *repository, const struct part *part,
-		    struct failure *failure);
+[[nodiscard]] int transfer_verify(const struct repository *repository, const struct part *part,
+				  struct failure *failure);
 void transfer_clear(struct retrieval *retrieval);
 
 /* --- task.c: work that a machine's timerd has ployzctl do */
@@ -145,7 +146,7 @@ enum task_kind {
 	TASK_GET_IMAGE,	 /* `part` as `name` on `machine` */
 };
 struct task_order {
-	int kind; /* enum task_kind */
+	enum task_kind kind;
 	struct recovery *recovery;
 	bool uncached, may_be_absent;
 	char **arguments;
@@ -164,14 +165,15 @@ struct sealed_text {
 struct task_answer {
 	struct part *part;
 	struct error *error; /* NULL: the task has succeeded */
-	int fault;	     /* enum part_fault */
+	enum part_fault fault;
 	struct sealed_text output;
 	char *known_hosts;
 };
 DEFINE_MODEL(task_order);
 DEFINE_MODEL(task_answer);
 /* Returns false if `public_key` is not a key. The caller clears `ret` in every case. */
-bool task_seal(const char *id, const char *text, const char *public_key, struct sealed_text *ret);
+[[nodiscard]] bool task_seal(const char *id, const char *text, const char *public_key,
+			     struct sealed_text *ret);
 /* Returns the text, which the caller frees with secret_text_free(), or NULL. */
 char *task_unseal(const char *id, const struct sealed_text *sealed, const char *private_key);
 void sealed_text_clear(struct sealed_text *sealed);

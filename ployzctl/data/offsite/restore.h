@@ -205,13 +205,14 @@ struct importing {
 };
 /* Stores what the cluster lacks of a namespace's secrets, and makes `manifest`, which may be NULL,
  * refer to those versions. */
-int import_secrets(const struct importing *importing, const char *ns, struct manifest *manifest);
+[[nodiscard]] int import_secrets(const struct importing *importing, const char *ns,
+				 struct manifest *manifest);
 /* Adds the secrets of a namespace to `list`, sealed to the members. */
 void import_reseal(const struct importing *importing, const char *ns, struct secrets *list);
 /* Returns the saved policy, which the caller owns, or NULL. */
 struct policy *import_saved_policy(const struct catalogue *catalogue, const char *ns);
 /* Stores the namespace's policy, unless it has one. */
-int import_policy(const struct importing *importing, const char *ns);
+[[nodiscard]] int import_policy(const struct importing *importing, const char *ns);
 /* Returns the namespaces that have a secret or a policy. The caller owns the list. */
 char **import_namespaces(const struct catalogue *catalogue);
 /* Gives certd the certificates of a manifest's hosts, or without one the account and the CA. */
@@ -219,8 +220,8 @@ int import_certificates(const struct importing *importing, const struct manifest
 /* Adds the schedules that the cluster lacks, paused. */
 int import_schedules(const struct importing *importing, const struct layout *layout);
 /* Stores the repository with its credentials and its newest rules, and what it has saved. */
-int import_settings(const struct backup_source *source, const struct restoration *restorations,
-		    size_t count);
+[[nodiscard]] int import_settings(const struct backup_source *source,
+				  const struct restoration *restorations, size_t count);
 
 /* --- restore-options.c */
 

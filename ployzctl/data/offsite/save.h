@@ -42,13 +42,13 @@ struct saving {
 /* Adds the namespace to the catalogue, unless it is empty or none of its volumes can be saved.
  * Returns 0, or an exit code after printing an error. A single volume that fails is printed too,
  * but only added to `lost`. */
-int save_namespace(struct saving *saving, const char *ns);
+[[nodiscard]] int save_namespace(struct saving *saving, const char *ns);
 
 /* --- save-images.c */
 
 /* Adds the committed images to `saved`. One that fails is printed, and added to `lacks`. Returns 0
  * or -EINTR. */
-int save_images(struct saving *saving, struct saved_namespace *saved);
+[[nodiscard]] int save_images(struct saving *saving, struct saved_namespace *saved);
 
 /* --- catalogue.c: the caller owns the tags */
 

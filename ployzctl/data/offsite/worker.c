@@ -40,7 +40,7 @@ static bool is_complete(const struct task_order *order)
 {
 	const bool names_part = order->tags && order->file;
 
-	switch ((enum task_kind)order->kind) {
+	switch (order->kind) {
 	case TASK_PLAIN:
 		return order->marker || (names_part && order->export);
 	case TASK_OPEN:
@@ -130,7 +130,7 @@ static int get(const struct repository *repository, const struct task_order *ord
 		r = download_feed_import(repository, order, &retrieval, failure);
 	else
 		r = download_feed_engine(repository, order, &retrieval, failure);
-	answer->fault = (int)retrieval.fault;
+	answer->fault = retrieval.fault;
 	return r;
 }
 

@@ -172,7 +172,7 @@ int rehearsal_conclude(struct ployzctl *ctl, const struct rehearsal *report, boo
 	if (ctl->options.json)
 		session_json(&rehearsal_schema, report);
 	fflush(stdout);
-	switch ((enum rehearsal_result)report->result) {
+	switch (report->result) {
 	case REHEARSAL_IMPOSSIBLE:
 		return refuse_impossible(report);
 	case REHEARSAL_FAILED:

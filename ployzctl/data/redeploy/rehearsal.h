@@ -15,7 +15,7 @@ enum rehearsal_result {
 enum rehearsal_state { CODE_UNTESTED, CODE_FAILS, CODE_WORKS };
 /* How one revision has run in the branch. */
 struct rehearsal_code {
-	int state;    /* enum rehearsal_state */
+	enum rehearsal_state state;
 	char **pages; /* the services that have answered their page */
 	char *reason; /* why it fails, or could not be tested; or NULL */
 	char *deploy; /* that has started it, or NULL */
@@ -26,7 +26,7 @@ struct rehearsal_migration {
 };
 struct rehearsal {
 	char *source, *ns;
-	int result;	/* enum rehearsal_result */
+	enum rehearsal_result result;
 	char *standbys; /* the machine whose standbys were copied; NULL: the live volumes */
 	char *data_at;	/* when the oldest data was current; NULL: there is no volume */
 	struct rehearsal_migration *migrations;

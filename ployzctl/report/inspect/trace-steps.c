@@ -65,8 +65,8 @@ static _printf_(4, 5) void add(struct judging *j, enum trace_result result, stru
 	if (!finding) {
 		finding = array_add(trace->findings, trace->n_findings);
 		*finding = (struct trace_finding){
-			.step = (int)j->step,
-			.result = (int)result,
+			.step = j->step,
+			.result = result,
 			.what = steal(what),
 			.next = next.local && j->machine
 					? xasprintf("on machine %s, %s", j->machine, step)

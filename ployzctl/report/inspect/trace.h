@@ -56,8 +56,8 @@ enum trace_result {
 extern const char *const trace_step_names[], *const trace_result_names[];
 
 struct trace_finding {
-	int step;   /* enum trace_step */
-	int result; /* enum trace_result */
+	enum trace_step step;
+	enum trace_result result;
 	char *what;
 	char *next;	 /* the next step for the operator, or NULL */
 	char **machines; /* the gateways to which it applies */
@@ -65,7 +65,7 @@ struct trace_finding {
 struct trace {
 	char *url;
 	char *route, *ns, *service; /* NULL: no route matches */
-	int result;		    /* enum trace_result: the worst of the findings */
+	enum trace_result result;   /* the worst of the findings */
 	/* The first finding with that result, if a step has failed or cannot be checked. */
 	struct trace_finding *cause;
 	struct trace_finding *findings; /* in the order of the steps */

@@ -157,7 +157,7 @@ static void add_omission(const struct cut *cut, enum overview_part part)
 	const char *ns = parts[part].takes_ns ? overview->ns : NULL;
 
 	*array_add(overview->left_out, overview->n_left_out) = (struct overview_omission){
-		.part = (int)part,
+		.part = part,
 		.count = (int64_t)(cut->totals[part] - shown),
 		.urgent = (int64_t)(urgent - MIN2(urgent, shown)),
 		.shortened = cut->whole[part] < shown,

@@ -65,7 +65,7 @@ static void add_operation(struct overview *overview, const struct status *status
 		.machine = xstrdup(holder->machine),
 		.since = xstrdup(holder->since),
 		.status_phase = record ? xstrdup(deploy_phase_names[record->phase]) : NULL,
-		.observed_lease = (int)seen,
+		.observed_lease = seen,
 	};
 
 	item.next = operation_step(&item);

@@ -41,7 +41,7 @@ extern const char *const overview_lease_names[];
 struct overview_operation {
 	char *ns, *deploy, *verb, *operator_, *why, *machine, *since;
 	char *status_phase;
-	int observed_lease; /* enum overview_lease */
+	enum overview_lease observed_lease;
 	char *next;
 };
 struct overview_failure {
@@ -50,7 +50,7 @@ struct overview_failure {
 };
 struct overview_machines {
 	char *region, *role;
-	int life_cycle; /* enum life_cycle */
+	enum life_cycle life_cycle;
 	char *observed_daemons;
 	int64_t count;
 	char **ids, **names;
@@ -101,12 +101,6 @@ struct overview_schedule {
 struct overview_change {
 	char *at, *operator_, *what, *why;
 };
-struct overview_omission {
-	int part; /* enum overview_part */
-	int64_t count, urgent;
-	bool shortened;
-	char *command;
-};
 
 /* The lists of an overview, in the order of the output. */
 enum overview_part {
@@ -125,6 +119,12 @@ enum overview_part {
 	PART_COUNT,
 };
 extern const char *const overview_part_names[];
+struct overview_omission {
+	enum overview_part part;
+	int64_t count, urgent;
+	bool shortened;
+	char *command;
+};
 
 struct overview {
 	char *at;

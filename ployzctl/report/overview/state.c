@@ -21,7 +21,7 @@ static struct overview_machines *find_group(const struct overview *overview,
 		struct overview_machines *group = &overview->machines[i];
 
 		if (streq(group->region, member->region) &&
-		    group->life_cycle == member->life_cycle &&
+		    group->life_cycle == (enum life_cycle)member->life_cycle &&
 		    streq(group->observed_daemons, daemons))
 			return group;
 	}

@@ -98,7 +98,7 @@ static struct volume_step *step_new(enum step_state state, const char *reason)
 {
 	struct volume_step *step = codec_new(&volume_step_schema);
 
-	step->state = (int)state;
+	step->state = state;
 	step->reason = xstrdup(reason);
 	return step;
 }

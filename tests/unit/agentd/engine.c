@@ -357,7 +357,8 @@ static void start_with_secret(const char *directory)
 	_cleanup_free_ char *value = NULL, *wrapped = NULL;
 	struct secret_value_key key;
 
-	file_write_atomic(path, line, strlen(line), 0600);
+	if (file_write_atomic(path, line, strlen(line), 0600) < 0)
+		abort();
 	agentd_restart();
 	value = secret_seal(&about, "x", 1, &key);
 	wrapped = secret_wrap(&key, public);

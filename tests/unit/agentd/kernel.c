@@ -192,7 +192,8 @@ static void removed_tables(void)
 	has_part(nft("list map bridge ployz0 addresses"), "10.101.1.2", "with the instance");
 	nft("flush ruleset");
 	path = xasprintf("%s/filter.nft", state_directory);
-	file_write_atomic(path, "nonsense", 8, 0600);
+	if (file_write_atomic(path, "nonsense", 8, 0600) < 0)
+		abort();
 	is_int(filter_restore(&config_), -EIO, "a damaged file is an error");
 	has_part(log_lines, "filter.nft: syntax error", "with the reason");
 	unlink(path);

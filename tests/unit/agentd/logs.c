@@ -450,7 +450,8 @@ static void earlier_version(void)
 	state_replace("replaced/output/shop.c9", NULL);
 	state_replace("output/shop.d0/web.1", NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		file_write_atomic(state_path(files[i]), frames, sizeof(frames) - 1, 0600);
+		if (file_write_atomic(state_path(files[i]), frames, sizeof(frames) - 1, 0600) < 0)
+			abort();
 	agentd_restart();
 	is_logged("shop.d0/web.1", 1, "an unreadable file of an earlier version is logged");
 	agentd_restart();

@@ -70,14 +70,14 @@ static char decide(const struct row *row, enum copy copy)
 			  .capture = promoted ? &capture : NULL,
 			  .volume = (char *)"data",
 			  .generation = copies[copy].generation,
-			  .state = (int)copies[copy].state,
+			  .state = copies[copy].state,
 			  .deploy = (char *)"d1",
 			  .opened = OPENED },
 		.snapshot = promoted ? &snapshot : NULL,
 		.replaces = (char *)"shop/data/m1/1/0",
 		.store = 2,
 		.epoch = 5,
-		.before = (int)copies[copy].before,
+		.before = copies[copy].before,
 	};
 	const struct settling_input input = { row->store ? &head : NULL, (uint64_t)row->sequence,
 					      "m1", row->failed };
@@ -131,7 +131,7 @@ static void states(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		const struct volume_copy copy = { .state = (int)cases[i].state,
+		const struct volume_copy copy = { .state = cases[i].state,
 						  .deploy = (char *)"d1",
 						  .expires = (char *)cases[i].expires };
 
@@ -250,7 +250,7 @@ static void expiry(void)
 
 	is_int(time_parse("2027-01-10T00:00:00.000Z", &now_usec), 0, "the time is valid");
 	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
-		const struct volume_copy copy = { .state = (int)times[i].state,
+		const struct volume_copy copy = { .state = times[i].state,
 						  .expires = (char *)times[i].expires };
 
 		is_int(settling_has_expired(&copy, now_usec), times[i].expired, times[i].name);

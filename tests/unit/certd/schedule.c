@@ -28,7 +28,8 @@ static void store(struct vault *vault, struct tls_entry *entry, const char *valu
 	_cleanup_free_ char *subject = vault_subject(entry->name), *text = NULL;
 
 	if (value) {
-		vault_seal(vault, entry, value, strlen(value));
+		if (!vault_seal(vault, entry, value, strlen(value)))
+			abort();
 		free(entry->source);
 		entry->source = xstrdup(source);
 	}

@@ -106,7 +106,8 @@ static void test_files(void)
 		struct settings settings;
 		int r;
 
-		file_write_atomic(path, files[i].text, strlen(files[i].text), 0600);
+		if (file_write_atomic(path, files[i].text, strlen(files[i].text), 0600) < 0)
+			abort();
 		config_init(rows, &settings);
 		r = config_read(rows, &settings, path, files[i].shared, &failure);
 		is(failure.message ? failure.message + strlen(path) : NULL, files[i].message,
@@ -163,7 +164,8 @@ static void test_add(void)
 	is_int(config_add(path, "name", "new"), 0, "a file that does not exist");
 	is_int(stat(path, &st), 0, "  is created");
 	is_int(st.st_mode & 07777, 0644, "  and everybody can read it");
-	file_write_atomic(path, "level = 1\n", 10, 0640);
+	if (file_write_atomic(path, "level = 1\n", 10, 0640) < 0)
+		abort();
 	is_int(chown(path, owner, (gid_t)-1), 0, "a file of another user");
 	is_int(symlink("file", link), 0, "  behind a symbolic link");
 	is_int(config_add(link, "name", "new"), 0, "  is changed");

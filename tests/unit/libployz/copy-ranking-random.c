@@ -42,7 +42,7 @@ static struct volume_copy *keep(struct world *world, size_t machine, int64_t gen
 	*copy = (struct volume_copy){ .ns = xstrdup("shop"),
 				      .volume = xstrdup("data"),
 				      .generation = generation,
-				      .state = (int)state };
+				      .state = state };
 	if (state != COPY_LIVE) {
 		copy->opened = 10 * world->epoch;
 		copy->since = time_format((uint64_t)world->epoch * 1000000);

@@ -54,7 +54,7 @@ static void try_restore(const struct restore *row)
 	const struct plan_volume volume = { .name = (char *)"data",
 					    .machine = (char *)(row->to ?: "m1"),
 					    .from = (char *)(row->from ?: "m2"),
-					    .driver = (int)row->wants,
+					    .driver = row->wants,
 					    .generation = 1,
 					    .fill = &fill };
 	_cleanup_free_ struct move_survey *survey = NULL;
@@ -62,7 +62,7 @@ static void try_restore(const struct restore *row)
 
 	copies[0].state = row->promoting ? COPY_CONFIRMED : COPY_KEPT;
 	copies[0].capture = &capture;
-	copies[0].driver = (int)row->has;
+	copies[0].driver = row->has;
 	move_add(&(struct plan){ .ns = (char *)"shop" }, &volume, NULL, NULL, &survey, &count);
 	survey->source = survey->target = &listed;
 	is(move_check(survey, count, NULL) < 0 ? "refused" : methods[move_method(survey)],
@@ -113,10 +113,10 @@ static void try_backup(const struct backup *row)
 	_cleanup_(move_sites_clear) struct move_sites chosen = { .standbys = NULL };
 
 	for (size_t i = 0; i < ARRAY_SIZE(copies); i++) {
-		copies[i].driver = (int)row->driver;
+		copies[i].driver = row->driver;
 		records[i] = (struct head_volume){ .name = copies[i].volume,
 						   .machine = (char *)"m1",
-						   .driver = (int)row->driver,
+						   .driver = row->driver,
 						   .generation = 1 };
 	}
 	for (size_t i = 0; i < MACHINES; i++) {

@@ -125,7 +125,8 @@ static void test_unknown_format(void)
 	_cleanup_free_ char *search = xasprintf("/none:%s", directory);
 	const struct program_options options = { .argv = WORDS("script"), .search = true };
 
-	file_write_atomic(path, "echo\n", strlen("echo\n"), 0700);
+	if (file_write_atomic(path, "echo\n", strlen("echo\n"), 0700) < 0)
+		abort();
 	setenv("PATH", search, 1);
 	is_int(run(options, text, sizeof(text)), -ENOEXEC,
 	       "no shell runs a file of unknown format");

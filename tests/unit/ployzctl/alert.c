@@ -309,7 +309,7 @@ static char *chat_history(const char *history, enum alert_format format)
 	struct alert *alert = &order->targets[0].alert;
 	struct strbuf sent = STRBUF_INIT;
 
-	alert->format = (int)format;
+	alert->format = format;
 	for (char **step = checks; *step; step++) {
 		_cleanup_(alert_message_clear) struct alert_message message = { 0 };
 		const int second = (int)strtol(*step, NULL, 10);

@@ -45,10 +45,13 @@ static void try_file(void)
 
 	if (!is_int(backup_file_create(path, public_key, &file, NULL), 0, "a file is created"))
 		return;
-	backup_file_write(file, FRAME_DATA, "one", 3, NULL);
-	backup_file_write(file, FRAME_RECORD, "two", 3, NULL);
+	if (backup_file_write(file, FRAME_DATA, "one", 3, NULL) < 0)
+		abort();
+	if (backup_file_write(file, FRAME_RECORD, "two", 3, NULL) < 0)
+		abort();
 	ok(access(path, F_OK) < 0, "it lacks its name before the commit");
-	backup_file_commit(file, NULL);
+	if (backup_file_commit(file, NULL) < 0)
+		abort();
 	if (!is_int(file_read(path, 4096, &bytes, &size), 0, "it has its name afterwards"))
 		return;
 	text = read_frames(bytes, size);

@@ -55,14 +55,16 @@ static void test_many(int listener)
 
 	for (int i = 0; i < CONNECTIONS; i++) {
 		near[i] = dial();
-		fd_write(near[i], buffer, (size_t)i);
+		if (fd_write(near[i], buffer, (size_t)i) < 0)
+			abort();
 		shutdown(near[i], SHUT_WR);
 	}
 	for (int i = 0; i < CONNECTIONS; i++) {
 		_cleanup_close_ int far = accept(listener, NULL, NULL);
 		long long size = drain(far);
 
-		fd_write(far, buffer, (size_t)MAX2(size, 0) + 1);
+		if (fd_write(far, buffer, (size_t)MAX2(size, 0) + 1) < 0)
+			abort();
 	}
 	for (int i = 0; i < CONNECTIONS; i++) {
 		answered += drain(near[i]) == i + 1;
@@ -94,7 +96,8 @@ static void test_reset(int listener, int side)
 	int ends[2] = { dial() };
 
 	ends[1] = accept(listener, NULL, NULL);
-	fd_write(ends[side], "part", 4);
+	if (fd_write(ends[side], "part", 4) < 0)
+		abort();
 	setsockopt(ends[side], SOL_SOCKET, SO_LINGER, &(struct linger){ 1, 0 },
 		   sizeof(struct linger));
 	close(ends[side]);
