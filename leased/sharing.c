@@ -84,8 +84,8 @@ static void explain(const struct sharing *sharing, const struct secret_version *
 			    (long long)version->version, secret->ns, secret->name);
 		return;
 	}
-	hint = xasprintf("upgrade any older machines, start machine %s, and run `ployzctl secret "
-			 "seal %s/%s` there, or store the value again with `%s`",
+	hint = xasprintf("start machine %s, and run `ployzctl secret seal %s/%s` there, or store "
+			 "the value again with `%s`",
 			 sharing->silent, secret->ns, secret->name, set);
 	failure_set(ret, FAILURE_NOT_READY, hint,
 		    "cannot seal version %lld of secret %s/%s: no machine that can decrypt it "

@@ -299,7 +299,8 @@ static int greet(struct reception *rx)
 	rx->requests = frame_open_spool(work->state);
 	if (!rx->in || !rx->out || !rx->requests)
 		return -errno;
-	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || mark != BLOCKS_MARK || next_frame(rx, &frame) < 0 ||
+	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || mark != BLOCKS_MARK ||
+	    next_frame(rx, &frame) < 0 ||
 	    (frame.kind != FRAME_HELLO && frame.kind != FRAME_FINAL &&
 	     frame.kind != FRAME_CONTINUE))
 		return stream_result(rx, -EPROTO);

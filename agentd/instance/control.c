@@ -7,7 +7,8 @@
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
-static const struct instance_reason restart_reason = { "its process was restarted", INSTANCE_RESTARTED, NULL };
+static const struct instance_reason restart_reason = { "its process was restarted",
+						       INSTANCE_RESTARTED, NULL };
 
 static void on_restart(void *userdata);
 

@@ -20,8 +20,9 @@ static enum phase_result compare(struct rollout *r, struct move *move)
 	const struct volume_step *source = move->sides[SIDE_SOURCE].rpc.answer;
 	const struct volume_step *target = move->sides[SIDE_TARGET].rpc.answer;
 	struct volume_move *evidence = move->evidence;
-	const bool same_bytes = source->contents ? streq(source->contents, target->contents)
-						 : !target->contents && move->method == METHOD_STREAM;
+	const bool same_bytes = source->contents
+					? streq(source->contents, target->contents)
+					: !target->contents && move->method == METHOD_STREAM;
 
 	if (!same_bytes && target->suspect)
 		return refuse_contents(r, move, target->suspect);

@@ -56,7 +56,7 @@ struct move {
 	struct data_age *age; /* this field and the next two are those of struct volume_order */
 	struct capture_marks *marks;
 	const char *mark;
-	bool guarded;  /* the volume has a standby */
+	bool guarded;	  /* the volume has a standby */
 	bool has_partial; /* the target has a partial copy, whose size counts as room */
 	bool resumable, fits, offsite; /* as in struct volume_order */
 	int64_t needed_bytes;	       /* likewise */

@@ -12,7 +12,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-
 #define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
 /* Restart delay after the second consecutive exit; it doubles with each further exit. */

@@ -52,7 +52,7 @@ char *firewall_report_gap(const struct firewall_report *report)
 	if (report->untested)
 		return xstrdup(report->untested);
 	if (!report->has_ports)
-		return xstrdup("its agentd does not test the gateway's ports");
+		return xstrdup("the test has not reached the gateway's ports");
 	return strv_count(report->unreached) ? xasprintf("no test packet arrives at port %s", ports)
 					     : NULL;
 }

@@ -48,7 +48,7 @@ struct firewall_report {
 	char **silent;	 /* machines that neither accept nor refuse a connection through the mesh */
 	struct problem_list found; /* `problems` as fields */
 	char *untested;		   /* why nothing was tested, or NULL */
-	bool has_ports;		   /* false from an older agentd, which tests no ports */
+	bool has_ports;		   /* false if the test has failed */
 	char **unreached;	   /* the ports, such as `80/tcp`, that got no test packets */
 	char **bypassed;	   /* for a takeover: the operator's rules in DOCKER-USER */
 };

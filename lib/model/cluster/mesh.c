@@ -39,7 +39,7 @@ const struct codec_schema peer_endpoint_schema = SCHEMA(peer_endpoint);
 static const struct codec_field peers_request_fields[] = {
 	FIELD(struct peers_request, machine, CODEC_NAME, .note = "absent: all"),
 	FIELD(struct peers_request, machines, CODEC_STRV, .flags = CODEC_OMIT,
-	      .note = "only these; an older meshd ignores the list"),
+	      .note = "only these"),
 	FIELD_END,
 };
 const struct codec_schema peers_request_schema = {

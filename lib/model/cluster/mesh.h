@@ -29,7 +29,7 @@ DEFINE_MODEL(peer_endpoint);
 /* meshd.peers: requests the state of one peer or of all peers. */
 struct peers_request {
 	char *machine;	 /* NULL: all */
-	char **machines; /* likewise; an older meshd ignores it */
+	char **machines; /* likewise */
 };
 DEFINE_MODEL(peers_request);
 struct peer_view {

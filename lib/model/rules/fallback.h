@@ -5,7 +5,6 @@
 #include "lib/model/namespace/instance.h"
 #include "lib/model/namespace/namespace.h"
 
-/* The text must not change, because a released ployzctl may read it in the reason of a probe. */
 #define REASON_NO_ANSWER "no answer within"
 
 /* `instance` is that of a committed slot of the service, or NULL. */

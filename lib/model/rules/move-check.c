@@ -122,8 +122,8 @@ bool move_may_promote(const struct move_survey *survey)
 	const struct volume_copy *current =
 		volume_listed_find(survey->target, survey->ns, survey->volume, survey->replaced);
 
-	if (survey->role != ROLE_RESTORE || !streq(survey->from, survey->to) ||
-	    !copy->capture || copy->capture->kind == CAPTURE_EXPORT ||
+	if (survey->role != ROLE_RESTORE || !streq(survey->from, survey->to) || !copy->capture ||
+	    copy->capture->kind == CAPTURE_EXPORT ||
 	    (copy->driver == VOLUME_BTRFS) != (survey->driver == VOLUME_BTRFS))
 		return false;
 	return !volume_copy_is_complete(current) || (survey->fill && survey->fill->temporary);
@@ -172,8 +172,7 @@ char **move_notes(const struct move_survey *survey)
 			  xasprintf("warning: all of %s is copied while the project is stopped, "
 				    "because %s",
 				    survey->original,
-				    copy->in_memory ? "it is on a tmpfs"
-						    : "its machine has an older version"));
+				    copy->in_memory ? "it is on a tmpfs" : "it was not measured"));
 	if (survey->role != ROLE_RESTORE || !copy->capture)
 		return lines;
 	name = is_standby(copy) ? xstrdup("the standby")

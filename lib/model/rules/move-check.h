@@ -50,7 +50,7 @@ struct move_survey {
 void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
 	      const char *site, struct move_survey **surveys, size_t *count);
 /* Returns the copy that is read (borrowed), or NULL if its machine does not have it. An original
- * that an older machine does not report has no size. */
+ * that its machine does not report has no size. */
 const struct volume_copy *move_source(const struct move_survey *survey);
 /* Returns the newest partial copy (borrowed) of a volume, or of any if `volume` is NULL; or NULL.
  * A superseded standby does not count, because it is part of the free space. `listed` may be NULL.

@@ -8,8 +8,7 @@
 /* False again when its process keeps exiting, or its time to become ready is over. */
 static inline bool instance_is_restarting(const struct instance *instance)
 {
-	return instance->state == INSTANCE_UNREADY &&
-	       streq(instance->cause, INSTANCE_RESTARTED);
+	return instance->state == INSTANCE_UNREADY && streq(instance->cause, INSTANCE_RESTARTED);
 }
 
 #endif

@@ -291,8 +291,7 @@ static void add_fill(const struct fitting *fitting, const struct restore_data *s
 
 	if (copy)
 		driver = copy->driver;
-	else if (chosen->keeps_driver &&
-		 wants_pool(fitting->input, source->data.volume))
+	else if (chosen->keeps_driver && wants_pool(fitting->input, source->data.volume))
 		driver = VOLUME_BTRFS;
 	*array_add(fitting->result->fills,
 		   fitting->result->n_fills) = (struct restore_placement_fill){

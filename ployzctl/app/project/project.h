@@ -102,7 +102,6 @@ enum takeover_consent takeover_decide_consent(const struct project_takeover *tak
 
 /* Returns the request for agentd's findings; the caller owns it. */
 struct project_ref *successors_request(const struct project *project);
-/* `findings` is NULL if the machine has an older version. */
 void successors_judge(const struct project *project, const struct takeover_findings *findings,
 		      struct plan *plan);
 

@@ -162,24 +162,9 @@ static void refuse_image(const struct project *project, const struct service *se
 		original->name);
 }
 
-static void refuse_uncompared(const struct project *project, struct plan *plan)
-{
-	const struct compose_usage *usage = &project->compose.usage;
-
-	if (!project->takeover.accepts_variables && (usage->unset->count || usage->files->count))
-		takeover_refuse(plan, "upgrade that machine, or add --accept-variables",
-				"some variables are not set, and machine %s cannot compare them "
-				"with those of the containers",
-				project->takeover.found->machine);
-}
-
 void successors_judge(const struct project *project, const struct takeover_findings *findings,
 		      struct plan *plan)
 {
-	if (!findings) {
-		refuse_uncompared(project, plan);
-		return;
-	}
 	for (size_t i = 0; i < project->manifest->n_services; i++) {
 		const struct service *service = &project->manifest->services[i];
 		const struct original *original = original_of(project, service->name);

@@ -100,6 +100,7 @@ static int check_neighbours(const struct project *project, const struct takeover
 
 int takeover_check_containers(const struct project *project, bool only_plans, struct plan *plan)
 {
+	static const struct takeover_findings none;
 	const struct takeover *found = project->takeover.found;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(project_ref_freep) struct project_ref *request = NULL;
@@ -112,14 +113,16 @@ int takeover_check_containers(const struct project *project, bool only_plans, st
 			  REQUEST_USEC, (void *)&answer, &failure) < 0 &&
 	    (!only_plans || failure.cause != CAUSE_UNAUTHORISED))
 		return await_report(project->ctl, &failure);
-	if (answer)
-		successors_judge(project, answer->findings, plan);
-	if (answer && answer->findings)
-		return check_neighbours(project, answer->findings, plan);
+	if (answer) {
+		const struct takeover_findings *findings = answer->findings ?: &none;
+
+		successors_judge(project, findings, plan);
+		return check_neighbours(project, findings, plan);
+	}
 	terminal_line(
 		stderr,
 		"warning: cannot check the variables and the other containers on machine %s: %s",
-		found->machine, answer ? "it has an older version" : failure.message);
+		found->machine, failure.message);
 	return 0;
 }
 

@@ -282,11 +282,11 @@ json_t *moves_json(const struct moves *moves)
 	for (size_t i = 0; i < moves->count; i++) {
 		const struct move_survey *survey = &moves->surveys[i];
 		const struct volume_copy *copy = move_source(survey);
-		json_t *row = json_pack(
-			"{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume", survey->volume, "from",
-			survey->from, "to", survey->to, "bytes", (json_int_t)copy->bytes, "files",
-			(json_int_t)copy->files, "free_bytes", (json_int_t)move_room(survey),
-			"verified", true);
+		json_t *row =
+			json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume", survey->volume,
+				  "from", survey->from, "to", survey->to, "bytes",
+				  (json_int_t)copy->bytes, "files", (json_int_t)copy->files,
+				  "free_bytes", (json_int_t)move_room(survey), "verified", true);
 
 		if (survey->in_place)
 			json_object_set_new(row, "in_place", json_true());

@@ -31,32 +31,12 @@ static int check_routes(struct ployzctl *ctl, const struct plan_request *request
 	return 0;
 }
 
-static bool lacks_manifest(const struct plan *plan)
-{
-	for (size_t i = 0; i < plan->n_warning_details; i++)
-		if (warning_is(&plan->warning_details[i], WARNING_MANIFEST_MISSING) &&
-		    streq(plan->warning_details[i].object, plan->ns))
-			return true;
-	return false;
-}
-
 /* A plan without a comparison must not look like one without changed settings. */
 static void warn_uncompared(struct plan *plan)
 {
-	const char *reason = "the committed manifest cannot be read";
-	struct next_step next = NEXT_NONE;
-
-	if (!lacks_manifest(plan)) {
-		reason = "placerd has an older version";
-		next = next_step_new("compare with `ployzctl ns manifest %s`", plan->ns);
-	}
-	plan_add_warning(plan, warning_new(WARNING_SETTINGS_UNKNOWN, OBJECT_OF(plan->ns), next,
-					   "cannot list the changed settings: %s", reason));
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if (streq(plan->slots[i].why, WHY_UNCHANGED)) {
-			free(plan->slots[i].why);
-			plan->slots[i].why = xstrdup(WHY_SAME_CONTAINER);
-		}
+	plan_add_warning(plan, warning_new(WARNING_SETTINGS_UNKNOWN, OBJECT_OF(plan->ns), NEXT_NONE,
+					   "cannot list the changed settings: the committed "
+					   "manifest cannot be read"));
 }
 
 int plan_request(struct ployzctl *ctl, const struct plan_request *request, struct plan **ret,

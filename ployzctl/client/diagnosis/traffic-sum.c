@@ -5,10 +5,8 @@ enum traffic_source traffic_source_of(const struct machine_answer *answer)
 {
 	const struct traffic *traffic = answer->value;
 
-	if (!traffic)
+	if (!traffic || traffic->recorded_ms == TRAFFIC_UNRECORDED || !traffic->step_ms)
 		return TRAFFIC_SILENT;
-	if (traffic->recorded_ms == TRAFFIC_UNRECORDED || !traffic->step_ms)
-		return TRAFFIC_TOO_OLD;
 	return TRAFFIC_ANSWERED;
 }
 

@@ -25,8 +25,7 @@ int traffic_read(struct ployzctl *ctl, const struct snapshot *snapshot,
 
 enum traffic_source {
 	TRAFFIC_ANSWERED,
-	TRAFFIC_SILENT,	 /* no answer, or a refusal; see the answer's failure */
-	TRAFFIC_TOO_OLD, /* its version keeps no history */
+	TRAFFIC_SILENT, /* no answer, a refusal, or an answer without history */
 };
 enum traffic_source traffic_source_of(const struct machine_answer *answer);
 /* Returns the machines whose answer is of this kind. The caller owns the list. */

@@ -126,8 +126,7 @@ static void name_affected(const struct keyring *keyring)
 		terminal_line(stderr,
 			      "the contexts of these operators may have the old password: %s",
 			      list);
-		terminal_line(stderr, "  with ployzctl 0.3.0 they keep working; an older one needs "
-				      "the new password in its file");
+		terminal_line(stderr, "  they keep working, and sign in with their keys");
 	} else {
 		terminal_line(stderr, "no operator needs a new file");
 	}

@@ -8,7 +8,7 @@
 enum source_state {
 	SOURCE_BACKLOG, /* its next line may be older than those of the others */
 	SOURCE_FOLLOWING,
-	SOURCE_FAILING,	   /* the error was reported, and the request is repeated */
+	SOURCE_FAILING, /* the error was reported, and the request is repeated */
 	SOURCE_ENDED,
 };
 

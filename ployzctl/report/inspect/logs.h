@@ -45,7 +45,6 @@ void logs_print(struct logs_query *query, const struct progress *line);
 
 /* --- logs-feed.c, which also serves the page of `ployzctl ui` */
 
-
 enum logs_notice {
 	LOGS_OPENED,	/* the machine has opened the stream */
 	LOGS_REACHABLE, /* it answers again after a failure */

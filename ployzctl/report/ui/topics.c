@@ -96,11 +96,8 @@ static json_t *traffic_json(const struct head *head, const struct answers *answe
 	for (size_t i = 0; i < answers->count; i++) {
 		const struct machine_answer *answer = &answers->items[i];
 
-		if (traffic_source_of(answer) == TRAFFIC_SILENT)
+		if (!answer->value)
 			json_array_append_new(errors, json_utf8(answer->failure.message));
-		else if (traffic_source_of(answer) == TRAFFIC_TOO_OLD)
-			json_array_append_new(errors, json_string("a gateway of an earlier version "
-								  "keeps no history"));
 	}
 	return json_pack("{s:i, s:o, s:o}", "point_ms", POINT_MS, "routes", routes, "errors",
 			 errors);

@@ -57,8 +57,7 @@ static void take(const struct words *options, const char *const *input, struct s
 	struct deploy_request request = { .capture = &capture };
 	const struct fill fill = { .epoch = word_number(options, "fill", 0),
 				   .temporary = word(options, "temporary") };
-	const struct volume_listed surveyed = { .copies = source,
-						.n_copies = 1 };
+	const struct volume_listed surveyed = { .copies = source, .n_copies = 1 };
 	struct move move = {
 		.volume = &(struct plan_volume){ .name = "data" },
 		.survey = { .role = role_of(options),

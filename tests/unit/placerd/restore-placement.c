@@ -129,8 +129,8 @@ static void check(const struct row *row)
 	};
 	_cleanup_(manifest_freep) struct manifest *manifest =
 		from_text(&manifest_schema, row->manifest);
-	_cleanup_free_ char *text = xasprintf("{'free_bytes':%lld,'copies':[%s]}",
-					      3 * VOLUME_BYTES, row->copies ?: "");
+	_cleanup_free_ char *text =
+		xasprintf("{'free_bytes':%lld,'copies':[%s]}", 3 * VOLUME_BYTES, row->copies ?: "");
 	_cleanup_(volume_listed_freep) struct volume_listed *small =
 		from_text(&volume_listed_schema, text);
 	const struct volume_listed large = { .free_bytes = 4 * VOLUME_BYTES };

@@ -95,13 +95,6 @@ static const struct verdict_row {
 	  .accepts = true },
 	{ "a removed container cannot be compared", DB(""), "{}",
 	  .refusal = "has just been removed" },
-	{ "an older machine suffices if all variables are set", DB(", command: $SET"), NULL,
-	  .refusal = NULL },
-	{ "but not without one", DB(", command: '${UNSET:-a}'"), NULL,
-	  .refusal = "cannot compare them" },
-	{ "or without an env file", DB(", env_file: [{path: none, required: false}]"), NULL,
-	  .refusal = "cannot compare them" },
-	{ "unless that is accepted", DB(", command: '${UNSET:-a}'"), NULL, .accepts = true },
 };
 
 static void try_verdict(const struct verdict_row *row)

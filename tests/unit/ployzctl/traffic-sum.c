@@ -12,7 +12,7 @@ static struct traffic_step steps[] = { { 0, 10, 3, 0, 100, 0 }, { 20000, 6, 0, 0
 static struct port_traffic ports[] = { PORT("shop", "http"), PORT("shop", "http/80"),
 				       PORT("blog", "http") };
 static struct traffic current = { ports, ARRAY_SIZE(ports), 30000, 10000 };
-static struct traffic old = { .recorded_ms = TRAFFIC_UNRECORDED };
+static struct traffic empty = { .recorded_ms = TRAFFIC_UNRECORDED };
 static const struct head_route route = { .service = (char *)"web",
 					 .port = (char *)"http",
 					 .host = (char *)"a" };
@@ -28,7 +28,7 @@ static const struct {
 	{ "half of a step", &current, &current, 25000, 30000, "0/6 5000 complete" },
 	{ "before the record", &current, &current, 30000, 40000, "0/0 0" },
 	{ "a silent gateway", &current, NULL, 0, 10000, "3/10 10000" },
-	{ "only old gateways", &old, &old, 0, 10000, "0/0 0" },
+	{ "only answers without history", &empty, &empty, 0, 10000, "0/0 0" },
 };
 
 int main(void)
@@ -52,7 +52,7 @@ int main(void)
 	series = traffic_series(&answers, "shop", &route, NULL, 30000);
 	ok(series[0].total_ms == 30 && !series[2].requests && series[5].total_ms == 50,
 	   "a series begins with the oldest step");
-	is_int(traffic_source_of(&items[1]), TRAFFIC_TOO_OLD,
-	       "an answer without history is too old");
+	is_int(traffic_source_of(&items[1]), TRAFFIC_SILENT,
+	       "an answer without history counts as none");
 	return tap_done();
 }
