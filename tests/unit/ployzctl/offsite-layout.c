@@ -86,7 +86,7 @@ static const struct row {
 	{ .name = "those of one service stay together", PAIR(MOUNT("data") "," MOUNT("files"), ""),
 	  { ONE, TWO }, { ROOMY, FREE(2) }, "db {}; web {}; data m1; files m1" },
 	{ .name = "btrfs stays with a pool", DB("'driver':'btrfs'", ""),
-	  { ONE, TWO }, { ROOMY, ROOMY ",'pool_bytes':50000000000" }, "db {}; data m2" },
+	  { ONE, TWO }, { ROOMY, ROOMY ",'pool_bytes':50000000000" }, "db {}; data m2 in the pool" },
 	{ .name = "which is all the room that it needs", DB("'driver':'btrfs'", ""),
 	  { ONE, TWO }, { FREE(1) ",'pool_bytes':2000000000", ROOMY }, "db {}; data m1 in the pool" },
 	{ .name = "but not without one", DB("'driver':'btrfs','quota':'2G'", ""),

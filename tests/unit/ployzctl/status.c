@@ -504,7 +504,7 @@ static const struct {
 	  "{\"problems\":[{\"what\":\"one\",\"next\":\"do it\"},{\"what\":\"two\"}]}",
 	  "routed of machine m1: one; do it / routed of machine m1: two; " NEXT_LOG("routed") },
 	{ "a next step that is this verb", nothing, IDLE,
-	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"" NEXT_STATUS "\"}]}",
+	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"" NEXT_STATUS "\",\"generic\":true}]}",
 	  "routed of machine m1: stale; " NEXT_LOG("routed") },
 	{ "fields decide, also for a kind of a newer version", nothing, IDLE,
 	  "{\"problems\":[{\"what\":\"a; "
