@@ -395,7 +395,7 @@ routes() {
 routes ''
 answer meshd.store.usage "$usage"
 answer leased.lease.list '{"ok":{"leases":[]}}'
-for daemon in meshd agentd placerd leased routed dnsd; do
+for daemon in meshd agentd placerd leased routed dnsd certd timerd; do
 	answer $daemon.status '{"ok":{"problems":[],"log":{"applied":{"generation":1,"intent":9,"facts":3}}}}'
 done
 status_record shop ds2 done
@@ -450,7 +450,7 @@ like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost en
 answer meshd.status '{"ok":{"problems":[]}}'
 run ctl doctor
 exits 0 'doctor, when nothing is wrong'
-is "$out" "no problems: 6 daemons answer$note" 'says so'
+is "$out" "no problems: 8 daemons answer$note" 'says so'
 append ployz.v1.intent.namespace.broken '{"revision":1}' >"$work/out"
 problem 'an entry that cannot be decoded' 'cannot decode entry [0-9]+ on ployz\.v1\.intent\.namespace\.broken'
 
