@@ -64,7 +64,8 @@ struct projection {
 	int64_t served_generation;
 	uint64_t stale_since; /* CLOCK_REALTIME; 0: live */
 	bool stale_reported;
-	bool quiet; /* see stream_follow_set_quiet() */
+	uint64_t checked_usec; /* projection_checked() at the last call of `checked` */
+	bool quiet;	       /* see stream_follow_set_quiet() */
 	char *reason;
 	char *step; /* the next step with which `reason` ends, or NULL */
 	struct timer *mirror_timer, *expect_timer, *withhold_timer;
@@ -317,6 +318,7 @@ static void check_generations(struct projection *p, int64_t generation)
 
 static void report_checked(struct projection *p)
 {
+	p->checked_usec = projection_checked(p);
 	if (p->ops->checked && projection_is_live(p))
 		p->ops->checked(p->userdata);
 }
@@ -341,11 +343,17 @@ static void on_store_live(uint64_t sequence, void *userdata)
 static void on_store_reached(uint64_t sequence, void *userdata)
 {
 	struct part *part = userdata;
+	uint64_t checked;
 
 	part->ready = MAX2(part->ready, sequence);
 	if (!part->replacing && part->ready > (uint64_t)*part->applied)
 		applied_up_to(part, part->ready);
-	report_checked(part->projection);
+	/* A stream that is only further ahead of the others is not reported: a reader that waits
+	 * for a silent stream would ask it again at once, after each of its answers. */
+	checked = projection_checked(part->projection);
+	if (checked > part->projection->checked_usec ||
+	    checked == stream_follow_checked(part->store))
+		report_checked(part->projection);
 }
 
 static void on_store_restart(void *userdata)

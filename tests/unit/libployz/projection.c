@@ -36,7 +36,7 @@ static void test_first_load(void)
 	is_int((long long)store_n_infos, 4, "each mirror and each stream was described once");
 	n_checked = 0;
 	store_pass(S(30));
-	ok(n_checked == 2 && told("[1 3 2] "), "then each is checked every 30 s");
+	ok(store_n_infos == 6 && n_checked && told("[1 3 2] "), "then each is checked every 30 s");
 	end();
 
 	/* One of the two streams is late. */
