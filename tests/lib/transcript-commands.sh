@@ -39,6 +39,20 @@ requests_of() {
 	return $requests_code
 }
 
+# effects_of COMMAND…: runs the command, and keeps the requests that may change something, each with only the fields that
+# name its object. Of the output, it keeps the first error, without its next step.
+effects_of() {
+	"$@" >effects.out 2>&1
+	effects_code=$?
+	sed -n '/^ployzctl: cannot/{s/; .*//;p;q}' effects.out >&2
+	[ ! -e "$CALLS" ] || perl -i -ne '
+		next if /^\S+\.(placerd\.\S+|list|peers|applied|routes|usage|origin|offsite\.record) /;
+		my ($subject, %seen) = /^(\S+) \{/;
+		$_ = join(" ", $subject, grep { !$seen{$_}++ } /\b(?:generation|id|image|name|namespace|plan_seq|verb|volume):"?[\w:-]+"?/g) . "\n" if $subject;
+		print' "$CALLS"
+	return $effects_code
+}
+
 # polling COMMAND…: runs a command whose number of polls depends on the computer's speed, and keeps the first of equal requests.
 polling() {
 	"$@"

@@ -15,7 +15,7 @@
 #   < SUBJECT CODE TEXT; HINT   used in order, and the last one is repeated. `none`: no answer. `down`: no subscriber.
 #   < SUBJECT ERROR{FIELDS}     a refusal with further fields
 #   << VALUE                    a progress event that follows the preceding answer; ID is the id in the request
-#   <+ SUBJECT VALUE            appends to the store before the preceding answer is sent
+#   <+ SUBJECT VALUE            appends to the store before the preceding answer is sent; likewise with ID
 #   < METHOD PATH STATUS VALUE  the answer of the engine on DIRECTORY/engine.sock; the default is 404
 #   ^C REGEX                    the next command gets SIGINT as soon as its results match
 #   $ COMMAND                   followed by its results: `> request`, `| stdout`, `! stderr`, and `[exit code]` unless 0
@@ -148,7 +148,7 @@ sub on_request {
 	spew('>', 'request.json', $data);
 	spew('>>', 'calls', ($subject =~ s/^ployz\.v1\.//r) . ' ' . describe_request($data) . "\n")
 		unless $subject =~ /\.status$/;
-	store(@$_) for grep { ref } @events;
+	store($_->[0], $id ? $_->[1] =~ s/\bID\b/$id/gr : $_->[1]) for grep { ref } @events;
 	@events = grep { !ref } @events;
 	s/\bID\b/$id/g for $id ? ($answer, @events) : ();
 	publish($reply, $answer) if $answer ne 'none';

@@ -1,0 +1,14 @@
+#!/bin/sh
+# test: gate, 10 s
+# What the verbs for off-site backups remove and overwrite, and that each of their checks prevents it.
+# The store is real; the daemons and restic are fakes.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/bus.sh
+
+# shellcheck disable=SC2119 # the default streams
+{ bus_start && streams_make; } || bail 'cannot start the bus'
+printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
+echo 'key = CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=' >>"$work/context"
+PATH=$PWD/tests/lib/fake-repository:$PATH
+PLOYZ_CONTEXT=./context SUDO_USER=ada tests/lib/transcript.pl tests/program/transcripts/backups.txt "$work" "$bus_port"
