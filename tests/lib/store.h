@@ -70,6 +70,7 @@ static const char *store_health; /* answer; NULL: no responders */
 static size_t store_n_appends, store_n_reads, store_n_infos, store_n_creations, store_n_healths;
 static bool store_mute;		  /* consumers deliver neither entries nor heartbeats */
 static char *store_last_creation; /* the request of the last consumer */
+static uint64_t store_clock_usec; /* the time in the state of a stream; 0: it has none */
 
 static inline bool store_matches(const char *filter, const char *subject)
 {
@@ -260,6 +261,11 @@ static inline void store_info(struct store_stream *s, struct bus_request *reques
 		json_object_set_new(json_object_get(info, "config"), "metadata",
 				    json_pack("{s:s, s:s}", STREAMS_GENERATION, generation,
 					      STREAMS_STORE, s->store));
+	if (store_clock_usec) {
+		_cleanup_free_ char *now = store_time(store_clock_usec);
+
+		json_object_set_new(info, "ts", json_string(now));
+	}
 	store_reply_json(request, info);
 }
 
@@ -597,6 +603,7 @@ static inline void store_reset(void)
 	store_interfere = NULL;
 	store_elsewhere = NULL;
 	store_mute = false;
+	store_clock_usec = 0;
 	store_n_appends = store_n_reads = store_n_infos = store_n_creations = store_n_healths = 0;
 	free(steal(store_last_creation));
 	free(steal(store_flow));
