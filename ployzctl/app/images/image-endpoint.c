@@ -18,9 +18,10 @@
 #define PREFERRED_PORT 47113
 #define WAIT_MS 50
 #define FIRST_BYTE_USEC (2 * 1000000ULL)
-#define LINE_BYTES 4096
 #define TLS_HANDSHAKE 0x16
 #define REQUEST_BYTES 256
+
+static constexpr size_t CONNECTION_BYTES = 256 << 10; /* the library reads half of it at once */
 
 /* --- the socket */
 
@@ -56,6 +57,8 @@ int endpoint_open(struct endpoint *endpoint)
 	_cleanup_close_ int here = -1;
 	int r = 0;
 
+	if (mhd_load(&endpoint->mhd, nullptr) < 0)
+		return -ELIBACC;
 	if (!ctl->in_lab)
 		return open_sockets(endpoint);
 	here = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
@@ -69,7 +72,6 @@ int endpoint_open(struct endpoint *endpoint)
 
 void endpoint_close(struct endpoint *endpoint)
 {
-	closep(&endpoint->connection);
 	closep(&endpoint->listener);
 	netlink_close(endpoint->owners);
 }
@@ -108,172 +110,130 @@ static bool is_trusted(const struct endpoint *endpoint, const struct sockaddr_in
 	return netlink_ask(endpoint->owners, header, on_socket, &trusted) == 0 && trusted;
 }
 
-/* --- reading */
+/* --- requests */
 
-/* Waits until `fd` is readable, and runs the session's loop meanwhile. Returns 0, -ESRCH if the
- * client's process has ended, -ETIMEDOUT or -EINTR. */
-static int await_input(struct endpoint *endpoint, int fd, uint64_t until_usec)
+static enum MHD_Result on_request(void *userdata, struct MHD_Connection *connection,
+				  const char *path, const char *method, const char *,
+				  const char *data, size_t *size, void **begun)
+{
+	struct endpoint *endpoint = userdata;
+	struct endpoint_request *request = &endpoint->request;
+
+	if (!*begun) {
+		*begun = endpoint->connection = connection;
+		*request =
+			(struct endpoint_request){ .method = method,
+						   .path = path,
+						   .digest = endpoint->mhd.lookup_connection_value(
+							   connection, MHD_GET_ARGUMENT_KIND,
+							   "digest") };
+	} else if (*size) {
+		endpoint->error = endpoint->take(request, data, *size, endpoint->userdata);
+		request->bytes += *size;
+		*size = 0;
+	} else {
+		endpoint->error = endpoint->serve(request, endpoint->userdata);
+	}
+	return endpoint->error ? MHD_NO : MHD_YES;
+}
+
+static ssize_t read_no_body(void *, uint64_t, char *, size_t)
+{
+	return MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+/* If the answer cannot be sent, the engine's push fails. */
+void endpoint_answer(struct endpoint *endpoint, unsigned status, uint64_t bytes,
+		     const char *const *headers)
+{
+	const struct mhd *mhd = &endpoint->mhd;
+	struct MHD_Response *response =
+		mhd->create_response_from_callback(bytes, 1, read_no_body, nullptr, nullptr);
+
+	if (!response)
+		mem_exhausted();
+	mhd->add_response_header(response, "Connection", "close");
+	for (; headers && *headers; headers += 2)
+		mhd->add_response_header(response, headers[0], headers[1]);
+	mhd->queue_response(endpoint->connection, status, response);
+	mhd->destroy_response(response);
+}
+
+/* --- connections */
+
+/* Runs the session's loop if it is due, and waits for `fd`, which may be -1. Returns whether that
+ * is readable, -ESRCH or -EINTR. */
+static int poll_input(struct endpoint *endpoint, int fd, int wait_ms)
 {
 	struct pollfd fds[] = { { .fd = fd, .events = POLLIN },
 				{ .fd = endpoint->client, .events = POLLIN } };
 
-	while (!fds[0].revents) {
-		if (boot_now_usec() >= endpoint->pause_usec) {
-			if (await_pause(endpoint->ctl, 1) < 0)
-				return -EINTR;
-			endpoint->pause_usec = boot_now_usec() + WAIT_MS * 1000ULL;
-		}
-		if (boot_now_usec() >= until_usec)
-			return -ETIMEDOUT;
-		if (poll(fds, ARRAY_SIZE(fds), WAIT_MS) > 0 && fds[1].revents)
-			return -ESRCH;
+	if (boot_now_usec() >= endpoint->pause_usec) {
+		if (await_pause(endpoint->ctl, 1) < 0)
+			return -EINTR;
+		endpoint->pause_usec = boot_now_usec() + WAIT_MS * 1000ULL;
 	}
-	return 0;
+	if (poll(fds, ARRAY_SIZE(fds), wait_ms) <= 0)
+		return 0;
+	return fds[1].revents ? -ESRCH : 1;
 }
 
-/* Makes at least one byte available in the buffer. */
-static int fill(struct endpoint *endpoint, uint64_t until_usec)
+/* An engine tries TLS first, and continues without it only if the answer is one of HTTP. The
+ * library would close such a connection without an answer. */
+static int serve_connection(struct endpoint *endpoint, struct MHD_Daemon *daemon, int *fd,
+			    const struct sockaddr_in *peer)
 {
-	ssize_t size = 0;
+	const uint64_t until_usec = boot_now_usec() + FIRST_BYTE_USEC;
+	const struct mhd *mhd = &endpoint->mhd;
+	const bool trusted = is_trusted(endpoint, peer);
+	char first = 0;
 	int r = 0;
 
-	if (endpoint->start < endpoint->end)
-		return 0;
-	r = await_input(endpoint, endpoint->connection, until_usec);
-	if (r < 0)
-		return r;
-	size = read(endpoint->connection, endpoint->buffer, sizeof(endpoint->buffer));
-	if (size <= 0)
-		return -ECONNRESET;
-	endpoint->start = 0;
-	endpoint->end = (size_t)size;
-	return 0;
-}
+	while (trusted && r == 0 && boot_now_usec() < until_usec)
+		r = poll_input(endpoint, *fd, WAIT_MS);
+	if (r <= 0 || recv(*fd, &first, 1, MSG_PEEK) != 1 || first == TLS_HANDSHAKE) {
+		_cleanup_free_ char *text =
+			xasprintf("HTTP/1.1 %d -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
+				  trusted ? 400 : 403);
 
-/* Stores the line without its end. */
-static int read_line(struct endpoint *endpoint, char line[LINE_BYTES])
-{
-	for (size_t size = 0; size < LINE_BYTES; size++) {
-		const int r = fill(endpoint, UINT64_MAX);
-
-		if (r < 0)
-			return r;
-		line[size] = endpoint->buffer[endpoint->start++];
-		if (line[size] == '\n') {
-			line[size] = '\0';
-			line[strcspn(line, "\r")] = '\0';
-			return 0;
-		}
+		/* Unread bytes would turn the close into a reset. */
+		recv(*fd, nullptr, CONNECTION_BYTES, MSG_TRUNC | MSG_DONTWAIT);
+		send(*fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT);
+		return MIN2(r, 0);
 	}
-	return -EBADMSG;
+	if (mhd->add_connection(daemon, fd_steal(fd), (const struct sockaddr *)peer,
+				sizeof(*peer)) != MHD_YES)
+		return -errno;
+	while ((r = poll_input(endpoint, -1, 0)) == 0 &&
+	       mhd->get_daemon_info(daemon, MHD_DAEMON_INFO_CURRENT_CONNECTIONS)->num_connections)
+		if (mhd->run_wait(daemon, WAIT_MS) != MHD_YES)
+			return -EIO;
+	return endpoint->error ?: r;
 }
 
-static int read_header(const char *line, struct endpoint_request *request)
+int endpoint_serve(struct endpoint *endpoint)
 {
-	static const char length[] = "Content-Length: ";
+	struct MHD_Daemon *daemon = endpoint->mhd.start_daemon(
+		MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET, 0, nullptr, nullptr, on_request, endpoint,
+		MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES, MHD_OPTION_END);
+	int r = 0;
 
-	if (strcasecmp(line, "Transfer-Encoding: chunked") == 0)
-		request->chunked = true;
-	else if (strncasecmp(line, length, strlen(length)) == 0)
-		return int_parse(line + strlen(length), 0, INT64_MAX, &request->bytes);
-	return 0;
-}
-
-/* An engine tries TLS first, and continues without it if the answer is one of HTTP. */
-static int read_head(struct endpoint *endpoint, struct endpoint_request *request)
-{
-	char line[LINE_BYTES];
-	int r = fill(endpoint, boot_now_usec() + FIRST_BYTE_USEC);
-
-	if (r == 0 && endpoint->buffer[0] == TLS_HANDSHAKE)
-		r = -EBADMSG;
-	if (r == 0)
-		r = read_line(endpoint, line);
-	if (r < 0)
-		return r;
-	*request = (struct endpoint_request){ 0 };
-	if (sscanf(line, "%7s %511s", request->method, request->target) != 2)
-		return -EBADMSG;
-	do {
-		r = read_line(endpoint, line);
-		if (r == 0)
-			r = read_header(line, request);
-	} while (r == 0 && *line);
-	return r;
-}
-
-int endpoint_next(struct endpoint *endpoint, struct endpoint_request *ret)
-{
-	for (;;) {
+	if (!daemon)
+		return -(errno ?: EIO);
+	endpoint->error = 0;
+	while (r >= 0 && (r = poll_input(endpoint, endpoint->listener, WAIT_MS)) >= 0) {
 		struct sockaddr_in peer = { 0 };
 		socklen_t size = sizeof(peer);
-		int r = await_input(endpoint, endpoint->listener, UINT64_MAX);
-
-		if (r < 0)
-			return r;
-		endpoint->start = endpoint->end = 0;
-		endpoint->connection =
-			accept4(endpoint->listener, (struct sockaddr *)&peer, &size, SOCK_CLOEXEC);
-		if (endpoint->connection < 0 && errno != EAGAIN && errno != ECONNABORTED)
-			return -errno;
-		if (endpoint->connection < 0)
-			continue;
-		if (!is_trusted(endpoint, &peer)) {
-			endpoint_answer(endpoint, 403, 0, "");
-			continue;
-		}
-		r = read_head(endpoint, ret);
-		if (r == 0 || r == -ESRCH || r == -EINTR)
-			return r;
-		endpoint_answer(endpoint, 400, 0, "");
-	}
-}
-
-static int copy_bytes(struct endpoint *endpoint, uint64_t bytes, int file)
-{
-	while (bytes) {
-		int r = fill(endpoint, UINT64_MAX);
-		const size_t size = MIN2(bytes, endpoint->end - endpoint->start);
+		_cleanup_close_ int fd = -1;
 
 		if (r == 0)
-			r = fd_write(file, endpoint->buffer + endpoint->start, size);
-		if (r < 0)
-			return r;
-		endpoint->start += size;
-		bytes -= size;
+			continue;
+		fd = accept4(endpoint->listener, (struct sockaddr *)&peer, &size, SOCK_CLOEXEC);
+		if (fd >= 0)
+			r = serve_connection(endpoint, daemon, &fd, &peer);
+		else if (errno != EAGAIN && errno != ECONNABORTED)
+			r = -errno;
 	}
-	return 0;
-}
-
-int endpoint_copy(struct endpoint *endpoint, const struct endpoint_request *request, int file)
-{
-	char line[LINE_BYTES];
-	uint64_t bytes = 0;
-	int r = 0;
-
-	if (!request->chunked)
-		return copy_bytes(endpoint, (uint64_t)request->bytes, file);
-	do {
-		char *rest = NULL;
-
-		r = read_line(endpoint, line);
-		if (r < 0)
-			return r;
-		bytes = strtoull(line, &rest, 16);
-		r = rest == line ? -EBADMSG : copy_bytes(endpoint, bytes, file);
-		if (r == 0)
-			r = read_line(endpoint, line);
-	} while (r == 0 && bytes);
+	endpoint->mhd.stop_daemon(daemon);
 	return r;
-}
-
-/* If the answer cannot be sent, the engine's push fails. */
-void endpoint_answer(struct endpoint *endpoint, int status, uint64_t bytes, const char *headers)
-{
-	_cleanup_free_ char *text =
-		xasprintf("HTTP/1.1 %d -\r\nConnection: close\r\nContent-Length: %llu\r\n%s\r\n",
-			  status, (unsigned long long)bytes, headers);
-
-	send(endpoint->connection, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT);
-	close(fd_steal(&endpoint->connection));
 }

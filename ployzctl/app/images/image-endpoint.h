@@ -8,31 +8,40 @@
 #include <netinet/in.h>
 
 #include "ployzctl/core/core.h"
+#include "ployzctl/core/mhd.h"
 
+struct endpoint_request {
+	const char *method, *path;
+	const char *digest; /* from the query; nullptr if that has none */
+	uint64_t bytes;	    /* of the body so far */
+};
 struct endpoint {
 	struct ployzctl *ctl;
-	int client;		  /* a pidfd of the program that waits for the push; borrowed */
-	int listener, connection; /* both begin as -1 */
+	/* `take` gets each piece of a request's body. Then `serve` calls endpoint_answer(). */
+	int (*take)(const struct endpoint_request *request, const char *data, size_t size,
+		    void *userdata);
+	int (*serve)(const struct endpoint_request *request, void *userdata);
+	void *userdata;
+	int client;   /* a pidfd of the program that waits for the push; borrowed */
+	int listener; /* begins as -1 */
 	struct sockaddr_in address;
 	struct mnl_socket *owners; /* finds the user of a connection */
 	uint64_t pause_usec;	   /* when the session's loop runs next, on the boot-time clock */
-	size_t start, end;	   /* of the unread bytes in `buffer` */
-	char buffer[64 << 10];
-};
-struct endpoint_request {
-	char method[8], target[512];
-	bool chunked;
-	int64_t bytes; /* of the body, unless it is chunked */
+	struct mhd mhd;
+	struct MHD_Connection *connection;
+	struct endpoint_request request;
+	int error; /* of `take` or `serve` */
 };
 
-/* Listens in the network in which the command was started. */
+/* Listens in the network in which the command was started. Returns -ELIBACC without libmicrohttpd.
+ */
 int endpoint_open(struct endpoint *endpoint);
-/* Waits for a request of root or of this user. It must get an answer before the next one. */
-int endpoint_next(struct endpoint *endpoint, struct endpoint_request *ret);
-/* Writes the request's body to the file. */
-int endpoint_copy(struct endpoint *endpoint, const struct endpoint_request *request, int file);
-/* Answers without a body. `bytes` is for the answer to HEAD. Each header ends with CRLF. */
-void endpoint_answer(struct endpoint *endpoint, int status, uint64_t bytes, const char *headers);
+/* Serves the requests of root and of this user until an error, which it returns. */
+int endpoint_serve(struct endpoint *endpoint);
+/* Answers without a body. `bytes` is for the answer to HEAD. `headers` has names and values in
+ * turn, and ends with nullptr; it may be nullptr. */
+void endpoint_answer(struct endpoint *endpoint, unsigned status, uint64_t bytes,
+		     const char *const *headers);
 void endpoint_close(struct endpoint *endpoint);
 
 #endif

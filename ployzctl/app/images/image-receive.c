@@ -91,45 +91,48 @@ static int add_text(struct receiver *receiver, const char *name, const char *tex
 	return r < 0 ? r : name_blob(receiver, name, &blob);
 }
 
+/* A body is written behind the archive, and becomes a part of it in add_body(). */
+static int take(const struct endpoint_request *request, const char *data, size_t size,
+		void *userdata)
+{
+	const struct receiver *receiver = userdata;
+
+	return write_at(receiver, receiver->save->size + TAR_BLOCK + request->bytes, data, size);
+}
+
 /* The member has a provisional name, because its digest may come in a later request. */
 static int add_body(struct receiver *receiver, const struct endpoint_request *request,
 		    struct blob *ret)
 {
-	struct image_save *save = receiver->save;
 	_cleanup_free_ char *name = xasprintf("upload-%zu", receiver->requests);
-	int r = 0;
 
-	ret->start = save->size + TAR_BLOCK;
-	if (lseek(save->file, (off_t)ret->start, SEEK_SET) < 0)
-		return -errno;
-	r = endpoint_copy(&receiver->endpoint, request, save->file);
-	if (r < 0)
-		return r;
-	ret->size = (uint64_t)lseek(save->file, 0, SEEK_CUR) - ret->start;
-	save->size = ret->start + tar_padded(ret->size);
+	*ret = (struct blob){ receiver->save->size + TAR_BLOCK, request->bytes };
+	receiver->save->size = ret->start + tar_padded(ret->size);
 	return ret->size < TAR_SIZE_MAX ? write_header(receiver, name, ret) : -EFBIG;
 }
 
 /* --- the requests of a push */
 
-static void answer_blob(struct receiver *receiver, int status, const char *hex, uint64_t bytes)
+static void answer_blob(struct receiver *receiver, unsigned status, const char *hex, uint64_t bytes)
 {
-	_cleanup_free_ char *headers = xasprintf("Location: " BLOBS ALGORITHM
-						 "%s\r\nDocker-Content-Digest: " ALGORITHM "%s\r\n"
-						 "Content-Type: application/octet-stream\r\n",
-						 hex, hex);
+	_cleanup_free_ char *location = xasprintf(BLOBS ALGORITHM "%s", hex);
 
-	endpoint_answer(&receiver->endpoint, status, bytes, headers);
+	endpoint_answer(&receiver->endpoint, status, bytes,
+			(const char *[]){ "Location", location, "Docker-Content-Digest",
+					  location + strlen(BLOBS), "Content-Type",
+					  "application/octet-stream", nullptr });
 }
 
 static void answer_upload(struct receiver *receiver, size_t number)
 {
 	const uint64_t bytes = receiver->uploads[number].size;
-	_cleanup_free_ char *headers = xasprintf(
-		"Location: " UPLOADS "%zu\r\nDocker-Upload-UUID: %zu\r\nRange: 0-%llu\r\n", number,
-		number, (unsigned long long)(bytes ? bytes - 1 : 0));
+	_cleanup_free_ char *location = xasprintf(UPLOADS "%zu", number);
+	_cleanup_free_ char *range =
+		xasprintf("0-%llu", (unsigned long long)(bytes ? bytes - 1 : 0));
 
-	endpoint_answer(&receiver->endpoint, 202, 0, headers);
+	endpoint_answer(&receiver->endpoint, 202, 0,
+			(const char *[]){ "Location", location, "Docker-Upload-UUID",
+					  location + strlen(UPLOADS), "Range", range, nullptr });
 }
 
 /* The size of a claimed file is unknown. It appears only in a manifest whose sizes nothing reads.
@@ -141,7 +144,7 @@ static void serve_question(struct receiver *receiver, const char *hex)
 	if (blob)
 		answer_blob(receiver, 200, hex, blob->size);
 	else if (strv_contains(receiver->needed, hex))
-		endpoint_answer(&receiver->endpoint, 404, 0, "");
+		endpoint_answer(&receiver->endpoint, 404, 0, nullptr);
 	else
 		answer_blob(receiver, 200, hex, 1);
 }
@@ -149,16 +152,15 @@ static void serve_question(struct receiver *receiver, const char *hex)
 /* PATCH or PUT brings the whole file, and PUT its digest. */
 static int serve_upload(struct receiver *receiver, const struct endpoint_request *request)
 {
-	const size_t number = strtoul(request->target + strlen(UPLOADS), NULL, 10);
-	const char *digest = strstr(request->target, "digest=");
-	const bool has_body = request->chunked || request->bytes;
+	const size_t number = strtoul(request->path + strlen(UPLOADS), NULL, 10);
+	const char *digest = request->digest;
 	struct blob *blob = NULL;
 	int r = 0;
 
 	if (number >= receiver->n_uploads)
 		return -EBADMSG;
 	blob = &receiver->uploads[number];
-	if (has_body || !blob->start)
+	if (request->bytes || !blob->start)
 		r = blob->start ? -EBADMSG : add_body(receiver, request, blob);
 	if (r < 0)
 		return r;
@@ -192,23 +194,24 @@ static int serve_manifest(struct receiver *receiver, const struct endpoint_reque
 	return name_blob(receiver, hex, &blob);
 }
 
-static int serve(struct receiver *receiver, const struct endpoint_request *request)
+static int serve(const struct endpoint_request *request, void *userdata)
 {
-	const char *method = request->method, *target = request->target;
+	struct receiver *receiver = userdata;
+	const char *method = request->method, *path = request->path;
 	const bool writes = streq(method, "PUT") || streq(method, "PATCH");
 
 	receiver->requests++;
-	if (writes && str_starts(target, UPLOADS))
+	if (writes && str_starts(path, UPLOADS))
 		return serve_upload(receiver, request);
-	if (writes && str_starts(target, MANIFESTS))
+	if (writes && str_starts(path, MANIFESTS))
 		return serve_manifest(receiver, request);
-	if (streq(method, "POST") && str_starts(target, UPLOADS)) {
+	if (streq(method, "POST") && str_starts(path, UPLOADS)) {
 		*array_add(receiver->uploads, receiver->n_uploads) = (struct blob){ 0 };
 		answer_upload(receiver, receiver->n_uploads - 1);
-	} else if (streq(method, "HEAD") && str_starts(target, BLOBS ALGORITHM)) {
-		serve_question(receiver, target + strlen(BLOBS ALGORITHM));
+	} else if (streq(method, "HEAD") && str_starts(path, BLOBS ALGORITHM)) {
+		serve_question(receiver, path + strlen(BLOBS ALGORITHM));
 	} else {
-		endpoint_answer(&receiver->endpoint, streq(target, "/v2/") ? 200 : 404, 0, "");
+		endpoint_answer(&receiver->endpoint, streq(path, "/v2/") ? 200 : 404, 0, nullptr);
 	}
 	return 0;
 }
@@ -227,7 +230,6 @@ static int run_engine(struct receiver *receiver, const char *const *argv)
 		.death_signal = SIGKILL,
 		.reset = PROGRAM_RESET_SIGPIPE,
 	};
-	struct endpoint_request request;
 	int status = 0;
 	pid_t pid = 0;
 	int r = program_start(&options, &pid);
@@ -235,12 +237,9 @@ static int run_engine(struct receiver *receiver, const char *const *argv)
 	if (r < 0)
 		return r;
 	receiver->endpoint.client = process = program_watch(pid);
-	r = MIN2(process, 0);
-	while (r == 0 && (r = endpoint_next(&receiver->endpoint, &request)) == 0)
-		r = serve(receiver, &request);
+	r = process < 0 ? process : endpoint_serve(&receiver->endpoint);
 	if (r != -ESRCH)
 		kill(pid, SIGKILL);
-	closep(&receiver->endpoint.connection);
 	waitpid(pid, &status, 0);
 	if (r != -ESRCH)
 		return r;
@@ -318,7 +317,8 @@ static int end_archive(struct receiver *receiver, const json_t *manifest)
 	_cleanup_json_ json_t *listing = json_pack(
 		"[{s:s, s:[]}]", "Config", hex_in(json_object_get(manifest, "config")), "Layers");
 	_cleanup_free_ char *text = NULL;
-	int r = 0;
+	/* The body of a refused or interrupted request may lie behind the archive. */
+	int r = ftruncate(receiver->save->file, (off_t)receiver->save->size) < 0 ? -errno : 0;
 
 	for (size_t i = 0; r == 0 && i < json_array_size(layers); i++) {
 		const char *hex = hex_in(json_array_get(layers, i));
@@ -395,10 +395,12 @@ int image_receive(struct ployzctl *ctl, struct image_save *save, size_t omit)
 	receiver->save = save;
 	receiver->omit = omit;
 	receiver->manifests = json_array();
-	receiver->endpoint.ctl = ctl;
-	receiver->endpoint.listener = receiver->endpoint.connection = -1;
-	if (omit > strv_count(save->layers) || endpoint_open(&receiver->endpoint) < 0)
-		return -ENOTSUP;
+	receiver->endpoint = (struct endpoint){
+		.ctl = ctl, .take = take, .serve = serve, .userdata = receiver, .listener = -1
+	};
+	r = omit > strv_count(save->layers) ? -ENOTSUP : endpoint_open(&receiver->endpoint);
+	if (r < 0)
+		return r == -ELIBACC ? r : -ENOTSUP;
 	receiver->repository =
 		xasprintf("127.0.0.1:%u/" REPOSITORY, ntohs(receiver->endpoint.address.sin_port));
 	r = reaches_endpoint(receiver);

@@ -2,6 +2,7 @@
 #include <netinet/in.h>
 #include <sys/queue.h>
 
+#include "ployzctl/core/mhd.h"
 #include "ployzctl/report/web/web.h"
 
 #define CONNECTIONS_MAX 64U

@@ -1,7 +1,7 @@
 /* Loads libmicrohttpd. */
-#include <dlfcn.h>
+#include "ployzctl/core/mhd.h"
 
-#include "ployzctl/report/web/web.h"
+#include <dlfcn.h>
 
 int mhd_load(struct mhd *ret, struct failure *failure)
 {
