@@ -1,11 +1,10 @@
 #!/bin/sh
 # test: long, 63 s
 # The release's ployzctl keeps working on a Compose project that this tree has deployed, and loses none of the keys that
-# this tree has derived. The release's daemons get those keys as they always have.
+# this tree has derived. The release's daemons get those keys too.
 # shellcheck disable=SC2154 # the libraries set the variables
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
-. tests/release/views.sh
 . tests/release/lab.sh
 
 old() {
@@ -46,7 +45,7 @@ ok 'it deploys the project' old deploy
 ok "with the release's daemons, this tree's client finds no change" new plan
 echo PASSWORD=two >"$work/shop/.env"
 ok 'it deploys a change' new deploy
-! release_has health || is "$(derived_keys old)" "$KEYS" "the release's daemons have got the derived keys"
+is "$(derived_keys old)" "$KEYS" "the release's daemons have got the derived keys"
 ok "the release's client finds no change" old plan
 echo '{"PASSWORD":"own"}' >"$work/own"
 ok 'it stores the values of a branch' old secret set staging/compose-env-web -f "$work/own"
@@ -61,12 +60,7 @@ is "$(derived_keys new)" "$KEYS" 'the revision has the derived keys'
 run new deploy --namespace staging
 exits 0 "it deploys to the release's branch"
 is "$(branch_secrets)" ployz-branch-env-web '  which keeps its values'
-run old deploy --namespace staging
-if release_has values; then
-	exits 0 "the release's client deploys to the branch"
-else
-	like "$out$err" 'this ployzctl is too old' "the release's client is refused for the branch"
-fi
+ok "the release's client deploys to the branch" old deploy --namespace staging
 is "$(branch_secrets)" ployz-branch-env-web '  and does not replace its values'
 ok '  it can scale the branch' old scale staging/web=2
 ok '  and remove it' old ns rm staging --volumes --yes
@@ -91,15 +85,9 @@ END
 ok "the release's \`status\` finds no problem" within 60 old status
 ok 'this tree then finds no change' new plan
 echo PASSWORD=three >"$work/shop/.env"
-if release_has derived; then
-	is "$(derived_keys old)" "$KEYS" 'the release reads the derived keys'
-	ok 'the release deploys a change' old deploy
-	is "$(derived_keys new)" "$KEYS" '  and derives the same keys'
-else
-	is "$(derived_keys old)" '' 'the stored manifest has none of the keys'
-	ok 'the release deploys a change' old deploy
-	is "$(derived_keys old)" '' '  which locks out no other release'
-fi
+is "$(derived_keys old)" "$KEYS" 'the release reads the derived keys'
+ok 'the release deploys a change' old deploy
+is "$(derived_keys new)" "$KEYS" '  and derives the same keys'
 echo 'networks: {default: {name: inner}}' >>"$work/shop/compose.yaml"
 ok 'this tree deploys a network with its own name' new deploy
 ok "the release's client scales the project" old scale shop/web=2

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154 # tests/release/cluster.t and its libraries set the variables
+# shellcheck disable=SC2154 # tests/release/machines.sh and its libraries set the variables
 # Makes a moved volume, a snapshot, a branch and standbys with the release, and uses them later. Using them changes
 # them, so each check has its own set of namespaces: moved-SET, branch-SET and spare-SET.
 
@@ -48,7 +48,7 @@ runs_on() { # runs_on MACHINE NAMESPACE
 }
 
 copies_make() { # copies_make SET
-	moved=moved-$1 spare=spare-$1
+	moved=moved-$1
 	ok_or_bail "the release deploys $moved" journal_deploy "$moved" m1
 	ok_or_bail "$moved gets a record" journal_add "$moved" first
 	ok_or_bail "the release moves $moved" ctl m1 migrate "$moved/db" --to m2 --yes
@@ -58,10 +58,13 @@ copies_make() { # copies_make SET
 	ok_or_bail "branch-$1 gets a record" journal_add "branch-$1" branched
 	ok_or_bail "the release makes a standby of $moved" ctl m1 volume standby "$moved/data" --on m1
 	ok_or_bail "$moved gets a third record" journal_add "$moved" third
+}
 
-	ok_or_bail "the release deploys $spare" journal_deploy "$spare" m3
+spare_make() { # spare_make SET MACHINE: the machine has the release.
+	spare=spare-$1
+	ok_or_bail "$spare is deployed" journal_deploy "$spare" m3
 	ok_or_bail "$spare gets a record" journal_add "$spare" saved
-	ok_or_bail "the release makes a standby of $spare" ctl m1 volume standby "$spare/data" --on m2
+	ok_or_bail "the release makes a standby of $spare" ctl "$2" volume standby "$spare/data" --on m2
 	ok_or_bail "$spare gets a record that its standby lacks" journal_add "$spare" lost
 }
 
@@ -72,17 +75,10 @@ standby_records() {
 	done' sh "$2" | grep third
 }
 
-# standby_is_proved SET WHEN NAMESPACE MACHINE: m2 is the other side, or the target.
+# standby_is_proved WHEN NAMESPACE MACHINE: m2 is the other side, or the target.
 standby_is_proved() {
-	run ctl m1 volume standby "$3/data" --on "$4"
-	exits 0 "$2, $3 gets a standby on $4"
-	if [ "$1" = half ] && ! grep -rqw --include=volume.h verifies "$RELEASE/lib/model"; then
-		like "$out$err" 'warning: .* not verified, because machine m2 has an older version' "$2, that warns of m2"
-		proof='contents not verified'
-	else
-		proof='contents verified'
-	fi
-	like "$(ctl m1 volume show "$3/data" 2>&1)" "^standby on $4: $proof" "$2, it is shown with: $proof"
+	ok "$1, $2 gets a standby on $3" ctl m1 volume standby "$2/data" --on "$3"
+	like "$(ctl m1 volume show "$2/data" 2>&1)" "^standby on $3: contents verified" "$1, its contents are verified"
 }
 
 copies_use() { # copies_use SET WHEN
@@ -97,10 +93,10 @@ copies_use() { # copies_use SET WHEN
 
 	ok "$2, the release's snapshot is restored" ctl m1 volume restore "$moved/data" kept --yes
 	journal_has "$moved" first "$2, the volume has the data of the snapshot"
-	standby_is_proved "$1" "$2" "$moved" m1
-	standby_is_proved "$1" "$2" "$branch" m2
+	standby_is_proved "$2" "$moved" m1
+	standby_is_proved "$2" "$branch" m2
 	# The branch runs only on m1.
-	[ "$1" = half ] || like "$(ctl m1 doctor 2>&1)" "failover of volume $branch/data .* would be refused" "$2, that standby is a problem"
+	like "$(ctl m1 doctor 2>&1)" "failover of volume $branch/data .* would be refused" "$2, that standby is a problem"
 	ok "$2, that standby is given up" ctl m1 volume rm "$branch/data" standby --yes
 
 	like "$(ctl m1 ns show "$branch" 2>&1)" "^branch +of $moved " "$2, the branch has its source"

@@ -34,7 +34,7 @@ serves() { # serves HOST PATH TEXT
 }
 
 containers() {
-	engine_containers ployz.namespace=shop | sort | xargs
+	engine_containers ployz.namespace | sort | xargs
 }
 
 manifest() { # manifest GREETING
@@ -81,6 +81,28 @@ services:
     pre_deploy: {command: [/bin/sh, -c, "exit 0"]}
 END
 ok 'the release deploys a manifest that relies on the defaults' ctl deploy -f "$work/plain.yaml"
+# From 0.4.0 on, a release stores some keys of such a project beside the manifest, and leaves them out of its hash.
+project() { # project GREETING
+	mkdir -p "$work/composed"
+	cat >"$work/composed/compose.yaml" <<-END
+	services:
+	  web:
+	    image: plt-release:1
+	    command: [/bin/testsvc]
+	    environment: {SAY: $1}
+	    restart: always
+	    stop_grace_period: 1s
+	    expose: [8080]
+	    healthcheck: {test: [CMD, /bin/testsvc, --exit, "0"], interval: 10s, retries: 7}
+	    x-ployz:
+	      routes: [{http: {port: 8080, hosts: [composed.test]}}]
+	END
+}
+for greeting in first second; do
+	release_has compose || break
+	project $greeting
+	ok "the release deploys the $greeting revision of a Compose project" ctl deploy -f "$work/composed/compose.yaml"
+done
 view_deploy=$(ctl --json deploy ls | field deploy | tail -n 1) view_machine=m1 view_stores=1 view_files=$work
 # A release without backups refuses both commands, and has no verb that reads their files.
 if key=$(ctl backup key "$work/backup.key" 2>/dev/null); then
@@ -98,7 +120,7 @@ pass 'the directory opens'
 ok 'the last revision is served' within 30 serves shop.test /env/SAY second
 is "$(containers)" "$before" 'the containers are adopted'
 views_record after ctl
-views_compare fields before after 'the JSON fields'
+! release_is_last || views_compare fields before after 'the JSON fields'
 views_keep_values before after 'the stored values'
 ok 'the defaults of the manifest are the same' ctl plan -f "$work/plain.yaml"
 ok 'an unchanged manifest is deployed' ctl deploy -f "$work/shop.yaml"
@@ -110,4 +132,9 @@ is "$(cat "$dir/state/store/nats-series")" 2.15 'the single store opens with the
 release_has ship || ok 'it has saved its files first' [ -d "$dir/state/store/saved-2.10" ]
 ok 'a rollback to a revision of the release works' ctl rollback shop --to 1 --yes
 ok 'that revision is served' within 30 serves shop.test /env/SAY first
+if release_has compose; then
+	ok "the release's Compose project is restarted" ctl restart composed
+	ok 'it is rolled back' ctl rollback composed --to 1 --yes
+	ok 'its first revision is served' within 30 serves composed.test /env/SAY first
+fi
 done_testing

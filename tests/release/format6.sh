@@ -1,14 +1,10 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154 # tests/release/cluster.t and its libraries set the variables
+# shellcheck disable=SC2154 # tests/release/machines.sh and its libraries set the variables
 # Makes and uses what only a release with format 6 stores: a Compose project that it has taken over, with derived keys,
 # an inherited address and host name, and a branch with its own values; the schedules of `protect`; chained backups.
 # Using a project changes it, so each check has its own set of namespaces: taken-SET and own-SET.
 
 DERIVED_KEYS='check_from_image check_interval check_ports check_retries fail_fast follow_addresses restart_hung'
-
-release_ctl() { # release_ctl VERB…: runs the release's ployzctl on m1, with the daemons of m3.
-	on m1 /root/release-ployzctl --machine m3 "$@"
-}
 
 # --- a Compose project and its branch
 
@@ -103,15 +99,21 @@ taken_use() { # taken_use SET WHEN
 
 	ok "$2, this tree replaces db" ctl m1 restart "$taken/db"
 	is "$(identity_of "$taken")" "$(cat "$work/identity.$1")" "$2, db keeps its host name and address, and web keeps running"
-	ok "$2, the release's ployzctl replaces db" release_ctl restart "$taken/db"
-	is "$(identity_of "$taken")" "$(cat "$work/identity.$1")" "$2, that keeps them too"
+	if is_rolling; then
+		ok "$2, the release's ployzctl replaces db" release_ctl restart "$taken/db"
+		is "$(identity_of "$taken")" "$(cat "$work/identity.$1")" "$2, that keeps them too"
+	fi
 	is "$(original_field "$taken" '{{.State.Running}} {{.HostConfig.RestartPolicy.Name}}')" 'false no' "$2, the original stays stopped"
 
 	on m1 sed -i 's/@db/@other/' "$file"
 	ok "$2, this tree deploys a change to the branch" ctl m1 deploy -f "$file" --namespace "$own"
 	ok "$2, the change uses the branch's value" within 30 serves "web.$own" /env/URL pg://shop:own@other
-	ok "$2, the release's ployzctl finds no further change" release_ctl plan -f "$file" --namespace "$own"
-	ok "$2, it rolls the branch back" release_ctl rollback "$own" --to 1 --yes
+	if is_rolling; then
+		ok "$2, the release's ployzctl finds no further change" release_ctl plan -f "$file" --namespace "$own"
+		ok "$2, it rolls the branch back" release_ctl rollback "$own" --to 1 --yes
+	else
+		ok "$2, the branch is rolled back" ctl m1 rollback "$own" --to 1 --yes
+	fi
 	taken_is_whole "$1" "$2 and after these changes"
 }
 
@@ -121,7 +123,7 @@ protect_check() { # protect_check WHEN
 	journal_has guarded 'saved later' "$1, the volume of the release's failover has its data"
 	like "$(ctl m1 --json deploy ls guarded)" '"verb":"failover"' "$1, that failover is listed"
 	is "$(ctl m1 --json protect --dry-run | protected_objects)" 'volume guarded/data' "$1, protect lists the standby"
-	is "$(release_ctl --json protect --dry-run | protected_objects)" 'volume guarded/data' "$1, so does the release's"
+	! is_rolling || is "$(release_ctl --json protect --dry-run | protected_objects)" 'volume guarded/data' "$1, so does the release's"
 	is "$(heal_outage)" 5s "$1, the healing has its trigger"
 }
 
@@ -138,8 +140,10 @@ heal_outage() {
 
 # chain_check WHEN NAMESPACE: both versions continue the chain, and neither takes the other for another writer.
 chain_check() {
-	ok "$1, the release's ployzctl adds a backup after that of this tree" release_ctl offsite backup "$2"
 	chain_is_whole "$1"
+	is_rolling || return 0
+	ok "$1, the release's ployzctl adds a backup after that of this tree" release_ctl offsite backup "$2"
+	chain_is_whole "$1 and that backup"
 	is "$(release_ctl --json offsite ls | field foreign)" '' "$1, nor does the release find one"
 }
 

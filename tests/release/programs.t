@@ -13,8 +13,6 @@ my $work = tempdir(CLEANUP => 1);
 my $sources = sources($ENV{RELEASE});
 # The script open-store has no options, and only the programs of its own build run it.
 my @daemons = grep { $_ ne 'ployzctl' && $_ ne 'open-store' } map { s{.*/}{}r } glob "$OLD/*";
-# In a release without a package only `ployzctl dev` starts the daemons, so nothing depends on their defaults.
-my $packaged = -d "$ENV{RELEASE}/debian";
 
 # Returns the keys in the tables of options and configuration keys, including those that --help omits.
 sub row_keys {
@@ -73,7 +71,7 @@ sub check_command {
 		my ($code, $text) = run("$NEW/$program", @$verb, @words, '--help');
 		my ($was, $is) = map { ($_->{$name} // {})->{default} } $old, $new;
 		# A negative default means that the option is not set.
-		undef $was if ($was // '') =~ /^-/ || $program ne 'ployzctl' && !$packaged;
+		undef $was if ($was // '') =~ /^-/;
 		check("option $name of `$command`", $code ? 'it is refused: ' . ($text =~ s/\n.*//sr)
 			: defined $was && $new->{$name} && $was ne ($is // '') ? "its default was $was and is " . ($is // 'none') : ());
 	}
@@ -92,11 +90,9 @@ for my $verb (grep { $_ ne 'dev boot' && $_ ne 'help' && $_ ne 'complete' } @ver
 }
 check('`ployzctl help`', (run("$NEW/ployzctl", qw(help deploy)))[1] =~ /^Usage: ployzctl deploy/ ? () : 'the command is gone');
 # `complete` has no help either. The completion scripts of the release call it.
-if (grep { $_ eq 'complete' } @verbs) {
-	my ($old, $new) = map { (run("$_/ployzctl", qw(complete -- vol)))[1] } $OLD, $NEW;
-	die "cannot complete a verb with the release: $old\n" unless $old =~ /^volume\b/m;
-	check('`ployzctl complete`', $new =~ /^volume\b/m ? () : 'it does not complete a verb');
-}
+my ($old_completion, $new_completion) = map { (run("$_/ployzctl", qw(complete -- vol)))[1] } $OLD, $NEW;
+die "cannot complete a verb with the release: $old_completion\n" unless $old_completion =~ /^volume\b/m;
+check('`ployzctl complete`', $new_completion =~ /^volume\b/m ? () : 'it does not complete a verb');
 
 # --- the list of exit codes; transcripts.t checks which command returns which
 
@@ -182,15 +178,11 @@ die "cannot find a valid manifest among the release's examples\n" unless $valid;
 
 my $new_schemas = schemas($NEW);
 my %compared;
-# ployzctl adds these fields to its output, and no schema has them. dev.t and tests/unit/ployzctl/older.c check them.
-my %ADDED = map { $_ => 1 } qw(head.manifest lease.life machine.quorum resolved.sequence route_list.sequence route_view.trouble);
-$new_schemas->{machine} //= { map { %{ $new_schemas->{$_} } } qw(member machine_facts) };
 
 sub check_printed {
 	my ($old_name, $new_name) = @_;
 	return if $compared{$old_name}++;
 	for my $key (sort keys %{ $schemas->{$old_name} }) {
-		next if $ADDED{"$old_name.$key"};
 		my ($was, $is) = ($schemas->{$old_name}{$key}, $new_schemas->{$new_name}{$key});
 		check("JSON field $old_name.$key", $is ? () : 'it is gone') or next;
 		my ($old_inner, $new_inner) = map { $_->{type} =~ /(\w*)$/ } $was, $is;

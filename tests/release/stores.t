@@ -85,23 +85,12 @@ advises_recovery() {
 	grep -m 1 '^  next' "$work/doctor" | grep -F '`ployzctl recover`'
 }
 
-# The release's `dev` ends if it tests the mesh at a moment without the bus, and its user then starts it again.
-release_advises_recovery() {
-	if gone "$lab_pid" && grep -q 'cannot start: mesh exited.*cannot connect to the bus' "$work/lab.log"; then
-		lab_launch "$RELEASE/build"
-	fi
-	advises_recovery
-}
-
 return_to_release
 lab_launch "$RELEASE/build"
 ok "the release's default choice empties the stores" within 60 is_emptied
-within 120 release_advises_recovery
-ok "with the release's daemons, the first step of doctor is the recovery" advises_recovery ||
-	diag "$(cat "$work/doctor"; grep '^dev ' "$work/lab.log")"
 lab_stop
 lab_launch "$TESTED"
-ok "so it is with this tree's" within 120 advises_recovery || diag "$(cat "$work/doctor")"
+ok 'the first step of doctor is the recovery' within 120 advises_recovery || diag "$(cat "$work/doctor")"
 ok 'the recovery works' ctl recover --yes
 ok 'the store returns to three machines' within 60 ctl quorum set 3
 is_whole

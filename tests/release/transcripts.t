@@ -136,17 +136,11 @@ sub compare {
 must('cp', '-a', "$ENV{RELEASE}/tests", "$ENV{RELEASE}/examples", $tree);
 mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" and symlink "$ENV{BUILD}/nats", "$tree/build/nats"
 	or die "cannot prepare $tree: $!\n";
-# The release's fake host needs a fake of each newer program. Its HAProxy and its engine must state their versions, as
-# the real ones always have.
-for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-host.t", "$tree/tests/ployzctl/host.t") {
-	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd timerd ployz-volume open-store /mr);
-}
-must('cp', 'tests/lib/fake-program.pl', "$tree/tests/lib");
-my %tests = map { slurp($_) =~ m{transcript\.pl (tests/\S+\.txt)} ? ($1 => $_) : () } glob "$tree/tests/{,*/,program/*/}*.t";
-my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/{,program/}transcripts/*" or die "the release has no transcripts\n";
+my %tests = map { slurp($_) =~ m{transcript\.pl (tests/\S+\.txt)} ? ($1 => $_) : () } glob "$tree/tests/program/*/*.t";
+my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/program/transcripts/*" or die "the release has no transcripts\n";
 for my $file (@files) {
 	my $test = $tests{$file} // die "cannot find the test that runs $file\n";
-	my $recorded = slurp("$tree/$file") =~ s/^< GET \/version 200 \K\{\}$/{Version:"20.10"}/mgr;
+	my $recorded = slurp("$tree/$file");
 	my $json = with_json($recorded);
 	my @with_json = map { replay($test, $file, $json, $_) } $json eq $recorded ? () : ($OLD, $NEW);
 

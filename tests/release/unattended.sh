@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154 # tests/release/cluster.t and its libraries set the variables
+# shellcheck disable=SC2154 # tests/release/machines.sh and its libraries set the variables
 # Uses the schedule, the job, the alert, the narrow keys and the off-site repository that step 24 has made with the
 # release. The machine m6 is outside the cluster; it has the repository, and receives the alerts.
 

@@ -12,6 +12,10 @@ release_has() { # release_has FEATURE
 	grep -qs "^FEATURE(.*\"$1\"" "$RELEASE/lib/base/features.def"
 }
 
+release_is_last() {
+	[ "${RELEASE##*/}" = "$(sed -n '$s/ .*//p' tests/release/commits)" ]
+}
+
 # Prints `VERB:ARGUMENTS` for each verb that only reads. The arguments are those that its usage line requires.
 # `events` would show only the latest entries, which differ between two records.
 view_commands() {

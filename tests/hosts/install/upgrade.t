@@ -1,6 +1,6 @@
 #!/bin/sh
-# test: long, 648 s; needs: clients dist package release-1379838e
-# The client archive upgrades three machines from the package of 1379838e, and then their nats-server, under requests. The
+# test: long, 648 s; needs: clients dist package release-4fbdb177
+# The client archive upgrades three machines from the package of 4fbdb177, and then their nats-server, under requests. The
 # upgrade of the package keeps the nats-server, and opens nothing on IPv6. At the end the stores' machines are
 # downgraded as docs/upgrade.md describes, and upgraded again.
 . tests/lib/tap.sh
@@ -50,7 +50,7 @@ carried() { # carried FILE: prints the version of that server.
 LAB_BARE=yes lab_begin
 workstation_start
 lab_tree=$(tests/setup/tree machine "$LAB_RELEASE") || bail "cannot make the tree of Debian $LAB_RELEASE"
-cp "$BUILD/releases/1379838e/build/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" || bail 'the release has no package'
+cp "$BUILD/releases/4fbdb177/build/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" || bail 'the release has no package'
 for machine in $MEMBERS; do
 	lab_machine "$machine"
 	give_ipv6 "$machine"
@@ -60,6 +60,8 @@ done
 name shop.example fd09::1 m4
 lab_install m1
 lab_image m1
+# Like a cluster that a version before 0.3.0 has created.
+ok_or_bail "m1 takes the host's nats-server" on m1 /usr/lib/ployz/choose-nats-server host
 ok_or_bail 'the release creates a cluster' on m1 sh -c 'ployzctl init shop && ployzctl machine add m2 m3'
 sed -i '/^gateway-ipv6/d' "$(lab_root m1)/etc/ployz/ployz.conf" && on m1 systemctl restart ployz-routed ployz-gateway
 older=$(versions m1 m2 m3)

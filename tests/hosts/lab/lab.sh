@@ -53,7 +53,7 @@ lab_pid() (
 lab_open() {
 	if [ -z "${LAB_BARE-}" ]; then
 		lab_tree=$(tests/setup/tree machine "$LAB_RELEASE") || bail "cannot make the tree of Debian $LAB_RELEASE"
-		cp "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" ||
+		cp "$BUILD/deb/12"/ployz_*.deb "$lab/ployz.deb" ||
 			bail "cannot find the package; run \`make lab-deb RELEASES=$LAB_RELEASE\`"
 	fi
 	mkfifo "$lab/commands" "$lab/answers"

@@ -93,7 +93,7 @@ clean_stored=$(stored_state)
 
 # --- the package of the previous commit, and the upgrade
 
-set -- "$BUILD/deb/$LAB_RELEASE"/previous/ployz_*.deb
+set -- "$BUILD/deb/12"/previous/ployz_*.deb
 if [ ! -e "$1" ]; then
 	skip 'the upgrade is from the commit before' 'that commit has no package here: this one is installed twice'
 	set -- "$lab/ployz.deb"

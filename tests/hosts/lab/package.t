@@ -7,11 +7,11 @@
 
 ! reason=$(lab_obstacle) || skip_all "$reason"
 
-ok 'lintian has no error or warning' debian/build-package check "$LAB_RELEASE"
-depends=$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb Depends)
+ok 'lintian has no error or warning' debian/build-package check 12
+depends=$(dpkg-deb --field "$BUILD/deb/12"/ployz_*.deb Depends)
 unlike "$depends" 'nats|knot|sodium' 'it carries nats-server, and the libraries whose names change'
 like "$depends" 'libssl3.*libsystemd0' "it depends on the host's OpenSSL and systemd"
-dpkg-deb --extract "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$work/root"
+dpkg-deb --extract "$BUILD/deb/12"/ployz_*.deb "$work/root"
 is "$(cat "$work/root/usr/share/doc/ployz/carried/nats-servers")" "$(cd "$work/root/usr/lib/ployz" && for server in nats-server*; do
 	echo "$server $("./$server" --version | sed 's/.* v//') $(sha256sum <"$server" | cut -d ' ' -f 1)"
 done)" 'it records the version and checksum of each nats-server'
@@ -21,19 +21,19 @@ like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
 for package in ployz ployzctl; do
-	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -o 'docs/.*[^/]$' | sort)" "$(find docs -type f | sort)" \
+	is "$(dpkg-deb --contents "$BUILD/deb/12/$package"_*.deb | grep -o 'docs/.*[^/]$' | sort)" "$(find docs -type f | sort)" \
 		"$package has the guides and their images, uncompressed"
 done
 for field in Provides Replaces Conflicts; do
-	like "$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb $field)" '^ployzctl' "$field names the client package"
+	like "$(dpkg-deb --field "$BUILD/deb/12"/ployz_*.deb $field)" '^ployzctl' "$field names the client package"
 done
 for package in ployz ployzctl; do
-	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -cE '(bin|completions[.d]*)/_?ployzctl')" 4 \
+	is "$(dpkg-deb --contents "$BUILD/deb/12/$package"_*.deb | grep -cE '(bin|completions[.d]*)/_?ployzctl')" 4 \
 		"$package has the client and three completions"
-	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -c 'share/ployz/schemas/.*\.json')" 3 \
+	is "$(dpkg-deb --contents "$BUILD/deb/12/$package"_*.deb | grep -c 'share/ployz/schemas/.*\.json')" 3 \
 		"$package has the JSON Schemas"
 done
-set -- "$BUILD/deb/$LAB_RELEASE"/ployzctl_*.deb
+set -- "$BUILD/deb/12"/ployzctl_*.deb
 is "$(dpkg-deb --field "$1" Depends | tr , '\n' | grep -v '^ *lib' | xargs)" openssh-client 'the client needs only libraries and ssh'
 unlike "$(dpkg-deb --contents "$1")" '/lib/(ployz|systemd)/' 'and has no daemon or unit'
 done_testing

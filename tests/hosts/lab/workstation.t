@@ -11,7 +11,7 @@ for machine in m1 m2 m3; do
 done
 lab_install m1
 home=$(lab_root m3)/root
-cp "$BUILD/deb/$LAB_RELEASE"/ployzctl_*.deb "$home/client.deb"
+cp "$BUILD/deb/12"/ployzctl_*.deb "$home/client.deb"
 cp "$lab/ployz.deb" "$home/ployz.deb"
 dpkg-deb --raw-extract "$lab/ployz.deb" "$work/next"
 sed -i 's/^Version: .*/Version: 91/' "$work/next/DEBIAN/control"

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Stores namespaces, revisions, secrets, a volume with data, operators and settings with the release's programs.
 
 ok_or_bail 'the release stores a secret' set_secret m1 shop/token first-token

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # With a release that has these features: copies of volumes, a certificate and a Compose project.
 
 release_has branches || return 0
@@ -8,6 +8,8 @@ release_has branches || return 0
 ok_or_bail 'm1 gets a second image' on m1 docker tag plt/svc:1 plt/journal:1
 ok_or_bail 'the release copies it to the other machines' ctl m1 image push plt/journal:1
 copies_make late
+# The rolling upgrade fails over all of m3, and makes this standby afterwards.
+is_rolling || spare_make late m1
 
 journal_manifest signed '{machines: [m1]}' | sed 's/hosts: \[signed.test\]/&, tls: local/' | put m1 signed.yaml
 ok_or_bail 'the release deploys a route with tls' ctl m1 deploy -f /root/signed.yaml

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # With a release that has these features: kept logs, health and route keys, a branch with its own variable, and trusted
 # proxies.
 
@@ -29,7 +29,7 @@ format5_check() { # format5_check WHEN
 	like "$(ctl m1 logs kept/web 2>&1)" 'started as first' "$1, the log of the replaced instance is kept"
 	like "$(on m1 curl -si -H 'Host: kept.test' http://10.9.0.1/)" '^[Ss]et-[Cc]ookie:' "$1, the route is sticky"
 	like "$(ctl m1 route trust 2>&1)" '192\.0\.2\.0/24' "$1, the proxy is trusted"
-	like "$(on m1 /root/release-ployzctl ns manifest kept)" 'check_retries: 4' "$1, the release reads the user's keys"
+	like "$(ctl m1 ns manifest kept)" 'check_retries: 4' "$1, the manifest has the user's keys"
 	ok "$1, the manifest changes nothing" ctl m1 plan -f /root/kept.yaml
 	ok "$1, nor does it in the branch" ctl m1 plan -f /root/kept.yaml --namespace twig
 	ok "$1, the branch has its variable" within 30 serves twig /env/SAY own

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Makes a backup with the release, records what must survive, and starts the requests.
 
 backup_key=$(ctl m1 backup key /root/backup.key 2>/dev/null)
@@ -10,6 +10,6 @@ view_deploy=$(ctl m1 --json deploy ls shop | field deploy | tail -n 1) view_mach
 views_record before ctl m1
 is "$(find "$work/views/before" -name '*.out' -empty -printf '%f\n' | sed 's/\.out$//' | grep -Ex "$STORED")" '' \
 	'every verb that shows stored values has some to show'
-shop_before=$(containers shop) vault_before=$(containers vault)
-is "$(echo "$shop_before" "$vault_before" | wc -w)" 8 'four containers run'
+last_views=before containers_before=$(containers)
+is "$({ containers shop && containers vault; } | wc -l)" 4 'four containers of shop and vault run'
 requests_start

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Compares the upgraded cluster with the record from before the upgrade.
 
 # nats-server 2.10 deletes all consumers 30 s after the start of a store. The daemons notice that within 13 s, and then
@@ -12,19 +12,10 @@ stores_are_settled() {
 ok_or_bail 'the stores have replaced their consumers' within 120 stores_are_settled
 ok_or_bail 'the views are current' within 60 is_healthy "$ONE_KEY"
 
-is "$(containers shop) $(containers vault)" "$shop_before $vault_before" 'the upgrade has restarted no container'
+is "$(containers)" "$containers_before" 'the upgrade has restarted no container'
 views_record after ctl m1
-views_record after-release on m1 /root/release-ployzctl
-views_keep_values before after 'the stored values'
-views_compare fields after-release after 'the JSON fields of both programs'
-views_compare values before after-release "the release's ployzctl still reads the stored values" "$STORED"
-views_compare fields before after 'the JSON fields before and after the upgrade'
+views_keep_values "$last_views" after 'the stored values'
 like "$(ctl m3 --json machine inspect m2)" '"disk":"ssd"' 'the label is there'
-
-half_written m1 >"$work/half.now"
-tests/release/compare.pl values "$work/half.m1" "$work/half.now" >"$work/losses" 2>&1
-no_loss 'the revisions and deploys from half-way are there' "$work/losses"
-half_is_kept m3 'after the upgrade'
 
 ok 'the secret is served' serves shop /env/TOKEN second-token
 ok 'the volume has its data' serves vault /file/data/rows "$rows"

@@ -1,7 +1,8 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Deploys and rolls back what the release has deployed.
 
+shop_before=$(containers shop) vault_before=$(containers vault)
 requests_start
 for namespace in shop vault; do
 	ok "the unchanged manifest of $namespace is deployed" ctl m1 deploy --yes -f /root/$namespace.yaml

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Runs the commands that `doctor` recommends for the upgraded cluster. No problem may remain.
 
 # The step for a volume without a backup needs a repository. The later steps need the release's nats-server, so

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Loses every machine, and restores the release's backup on a new machine with this tree's package.
 
 # A revision names its image by id, and a backup has no images.

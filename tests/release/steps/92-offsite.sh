@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Restores the release's off-site backup on a new machine that has only this tree's package and the recovery file.
 
 release_has offsite || return 0
@@ -25,8 +25,10 @@ like "$(ctl m1 --json ns policy shop)" '"instances":20' 'the policy is there'
 
 timed_records='first scheduled job'
 runs_once 'after the restore' m1
-ok 'the backup from half-way is restored' ctl m1 offsite restore moved-half --from /root/shop.recovery --yes
-journal_has moved-half 'first second third' 'it has its data'
+if is_rolling; then
+	ok 'the backup from half-way is restored' ctl m1 offsite restore moved-half --from /root/shop.recovery --yes
+	journal_has moved-half 'first second third' 'it has its data'
+fi
 
 ok "the new cluster takes the release's repository over" ctl m1 schedule resume offsite
 ok 'it adds a backup of every namespace' ctl m1 offsite backup

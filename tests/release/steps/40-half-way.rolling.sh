@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
+# shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # Writes through the upgraded m1 and through m3, which has the release, in turn. Neither may lose what the other wrote.
 
 # Both machines act as the operator of m1, who can decrypt every secret.
