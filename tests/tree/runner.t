@@ -138,12 +138,15 @@ exits 0 'two tests run side by side, unless one must run alone'
 
 add_test patient 9 'background: it is a sample'
 rm "$work"/*.ended
-echo 'timeout 30 cat $work/meeting || exit' >>"$work/alone.sh"
-echo 'nice >$work/priority; ls $work/left.ended $work/right.ended && timeout 30 tee $work/meeting || exit' >"$work/patient.sh"
+mkfifo "$work/later"
+echo 'timeout 30 cat $work/later || exit' >>"$work/alone.sh"
+echo 'nice >$work/priority; timeout 60 tee $work/later || exit' >"$work/patient.sh"
 run tests/run tests/x
 exits 0 'a background test runs beside the one that runs alone'
 is "$(cat "$work/priority")" 19 '  at the lowest priority'
 echo 'nice >$work/priority' >"$work/patient.sh"
 run tests/run tests/x/left.t tests/x/right.t tests/x/patient.t
-is "$code $(cat "$work/priority")" "0 $(nice)" 'without such a test, it runs like the others'
+is "$code $(cat "$work/priority")" '0 19' 'it also has that priority beside other tests'
+run tests/run tests/x/patient.t
+is "$code $(cat "$work/priority")" "0 $(nice)" 'by itself, it has the usual one'
 done_testing

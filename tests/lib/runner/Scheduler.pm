@@ -111,11 +111,10 @@ sub run_command {
 # Runs the jobs in their order. One that must run alone waits for the others, unless `in_order` is set. The callback
 # `command` returns the command of a job, or nothing to leave the job out; `ended` gets each job that has run.
 #
-# A job that runs alone leaves most processor time unused, so the background jobs start with the first such job, at the lowest
-# priority.
+# The background jobs start with the first other job, at the lowest priority, and use the processor time that the others leave.
 sub run {
 	my ($jobs, %with) = @_;
-	my $lowers = !$with{in_order} && !$ENV{JOBS} && any { $_->{alone} } @$jobs;
+	my $lowers = !$with{in_order} && !$ENV{JOBS} && any { !$_->{background} } @$jobs;
 	$_->{is_lowered} = $lowers && $_->{background} for @$jobs;
 	my @lowered = grep { $_->{is_lowered} } @$jobs;
 	my @queue = grep { !$_->{is_lowered} } @$jobs;
@@ -123,7 +122,7 @@ sub run {
 		my $next = (first { !$_->{alone} || $with{in_order} } @queue) // $queue[0];
 		if ($next && !$stopped && has_room $next) {
 			@queue = grep { $_ != $next } @queue;
-			for my $job ($next, $next->{alone} ? splice @lowered : ()) {
+			for my $job ($next, splice @lowered) {
 				my @command = $with{command}->($job);
 				start $job, @command if @command;
 			}
