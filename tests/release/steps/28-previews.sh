@@ -14,8 +14,8 @@ echo ann:sesame | put m1 passwords
 ok_or_bail 'the release makes a preview' \
 	ctl m1 branch shown preview --host shown.test=preview.test --internal --auth /root/passwords --expire 7d --yes
 
-preview_status() { # preview_status [CURL-OPTION…]
-	on m1 curl -s --max-time 10 -o /dev/null -w '%{http_code}' -H 'Host: preview.test' "$@" http://10.9.0.1/health
+preview_status() { # preview_status USER:PASSWORD
+	on m1 curl -s --max-time 10 -o /dev/null -w '%{http_code}' -H 'Host: preview.test' --user "$1" http://10.9.0.1/health
 }
 
 preview_safeguards() {
@@ -26,8 +26,8 @@ previews_check() { # previews_check WHEN
 	journal_has shown first "$1, the rehearsed service has its data"
 	ok "$1, its manifest changes nothing" ctl m1 plan -f /root/shown.yaml
 	is "$(preview_safeguards)" "$preview_before" "$1, the preview has its safeguards and its date"
-	ok "$1, it accepts its password" within 30 eval '[ "$(preview_status -u ann:sesame)" = 200 ]'
-	is "$(preview_status)" 401 "$1, it asks for that password"
+	ok "$1, it accepts its password" within 30 eval '[ "$(preview_status ann:sesame)" = 200 ]'
+	is "$(preview_status ann:wrong)" 401 "$1, it refuses another"
 }
 preview_before=$(preview_safeguards)
 like "$preview_before" '^\[true,true,"20' 'the release has stored the safeguards'
