@@ -175,7 +175,6 @@ static int run_receive(const struct work *work, struct failure *failure)
 	return r == 0 ? blocks_settle(reception, failure) : r;
 }
 
-/* There are sums only if the passes have sent blocks. */
 static int run_digest(const struct work *work, struct failure *failure)
 {
 	_cleanup_(sums_close) struct sums sums = SUMS_INIT;

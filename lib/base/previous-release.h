@@ -12,7 +12,8 @@
 /* Is sent as true in the status of leased. Without it, that version reads every deploy record. */
 #define PREVIOUS_LEASED_FLAG "indexes_records"
 
-/* That version refuses most commands while a machine does not list these names. */
+/* That version refuses most commands while a machine does not list these names. Its manual also
+ * promises the list to scripts that read `machine ls`. */
 static inline void previous_add_features(const void *, json_t *json)
 {
 	static const char *const names[] = {

@@ -274,7 +274,7 @@ struct manifest {
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
 	struct pairs branch_env;     /* see lib/model/namespace/branch-env.h */
-	bool ignores_own_values;     /* its client does; see OWN_VALUES_FIELD */
+	bool ignores_own_values;     /* the request that has brought it lacks OWN_VALUES_FIELD */
 	json_t *unknown; /* here and above: the keys of a later version in a stored manifest */
 };
 extern const char *const volume_mode_names[];

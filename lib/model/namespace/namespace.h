@@ -143,7 +143,7 @@ struct head {
 	int64_t epoch;		/* epoch of `writer` */
 	int64_t generation;	/* store generation known to the writer */
 	char *nonce;		/* lets the writer recognise its own entry */
-	char *hash;		/* manifest_hash of the committed manifest */
+	char *hash;		/* release_manifest_hash() of its release */
 	int64_t release_number; /* release.number of the committed manifest */
 	int64_t release;	/* sequence of the committed manifest in PLOYZ_MANIFESTS; 0: none */
 	/* Sequence in PLOYZ_FACTS at which the committed instances were ready; a gateway or

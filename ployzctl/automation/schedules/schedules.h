@@ -19,7 +19,7 @@ struct schedulable_names {
 	char *machine; /* of --on, or NULL */
 };
 void schedulable_names_clear(struct schedulable_names *names);
-/* Checks schedule->command by itself, rewrites values that older releases refuse, and sets the
+/* Checks schedule->command by itself, gives each value its stored spelling, and sets the
  * scopes that it needs. Returns like schedulable_admit(). */
 int schedulable_parse(struct ployzctl *ctl, struct schedule_record *schedule,
 		      struct schedulable_names *ret);
