@@ -21,6 +21,9 @@ int deletion_find(struct deletion *deletion)
 
 	if (code)
 		return code;
+	if (inventory->snapshot->mirror)
+		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
+				      "cannot find the data to delete: the store does not answer");
 	if (deletion->machine)
 		deletion->machine = lookup_machine(deletion->ctl, inventory, deletion->machine);
 	if (deletion->ns)
@@ -87,9 +90,6 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 {
 	int code = EXIT_DONE;
 
-	if (deletion->inventory.snapshot->mirror)
-		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
-				      "cannot %s: the store does not answer", what);
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		if (deletion->targets[i]->state == ITEM_UNREACHABLE)
 			return refuse_unreachable(&deletion->inventory, deletion->targets[i], what);

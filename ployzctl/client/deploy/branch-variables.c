@@ -17,7 +17,7 @@ int branch_variables_read(struct ployzctl *ctl, const struct head *head, struct 
 		return await_report(ctl, &failure);
 	if (revisions.items[0].content)
 		branch_env_inherit(env, &revisions.items[0].content->manifest->branch_env);
-	else
+	else if (!head->lineage || head->lineage->has_env)
 		terminal_line(stderr,
 			      "warning: the last manifest of branch %s is not in the store, so any "
 			      "variables of an earlier `branch --env` are lost",
