@@ -1,6 +1,8 @@
 /* Protection (pure): finds the standbys and backups that were set up, and would not work. */
 #include "placerd/recovery/recovery.h"
 
+#include <stdckdint.h>
+
 #include "lib/model/rules/move-check.h"
 #include "lib/model/rules/move-site.h"
 
@@ -148,8 +150,7 @@ static int64_t saved_bytes(const struct offsite_state *offsite)
 
 	for (size_t i = 0; i < offsite->n_saved; i++)
 		for (size_t j = 0; j < offsite->saved[i].n_copies; j++)
-			if (__builtin_add_overflow(bytes, offsite->saved[i].copies[j].bytes,
-						   &bytes))
+			if (ckd_add(&bytes, bytes, offsite->saved[i].copies[j].bytes))
 				return INT64_MAX;
 	return bytes;
 }
