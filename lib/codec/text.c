@@ -31,8 +31,9 @@ static unsigned unit_bits(const char *bytes, size_t size)
 {
 	if (size >= 4 && (!memcmp(bytes, "\xff\xfe\0\0", 4) || !memcmp(bytes, "\0\0\xfe\xff", 4)))
 		return 32;
-	return size >= 2 && (!memcmp(bytes, "\xff\xfe", 2) || !memcmp(bytes, "\xfe\xff", 2)) ? 16
-											     : 8;
+	if (size >= 2 && (!memcmp(bytes, "\xff\xfe", 2) || !memcmp(bytes, "\xfe\xff", 2)))
+		return 16;
+	return 8;
 }
 
 /* Both change `units` to the byte order of this host, and return whether they are valid. */
@@ -75,6 +76,13 @@ static char *convert(const char *bytes, size_t *size)
 	return text;
 }
 
+static const char *likely_cause(unsigned char invalid_byte, unsigned bits)
+{
+	if (invalid_byte)
+		return ", and may be a character of Windows-1252";
+	return bits == 8 ? ", and may be UTF-16 without a byte order mark" : "";
+}
+
 int text_decode(const char *name, const char *bytes, size_t size, char **ret,
 		struct failure *failure)
 {
@@ -106,10 +114,7 @@ int text_decode(const char *name, const char *bytes, size_t size, char **ret,
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "%s:%d:%d: byte 0x%02X is not text in UTF-8%s; save the file as "
 				   "UTF-8",
-				   name, line, column, stop,
-				   stop	       ? ", and may be a character of Windows-1252"
-				   : bits == 8 ? ", and may be UTF-16 without a byte order mark"
-					       : "");
+				   name, line, column, stop, likely_cause(stop, bits));
 	}
 	memset(to, 0, (size_t)(end - to));
 	*ret = text;
