@@ -55,13 +55,13 @@ static enum phase_result check_unrecorded(struct rollout *r, const struct plan_v
 	return PHASE_DONE;
 }
 
-/* Whether the machine may have an earlier copy. An older agentd does not serve the request. */
+/* Whether the machine may have an earlier copy. One that does not answer may. */
 static bool may_have_copy(const struct rollout *r, const struct rpc *rpc,
 			  const struct plan_volume *volume)
 {
 	if (rpc->answer)
 		return volume_listed_find(rpc->answer, r->ns, volume->name, volume->generation);
-	return rpc->state == RPC_FAILED && rpc->failure.code != FAILURE_UNREACHABLE;
+	return rpc->state == RPC_FAILED;
 }
 
 static enum phase_result check_earlier(struct rollout *r, const struct plan_volume *volume)

@@ -21,6 +21,7 @@
 
 static const char *copies[MACHINES]; /* NULL: the machine does not answer */
 static const char *adoption, *keeping;
+static const char RESTARTING[] = "-"; /* in `copies`: nobody serves the request */
 
 static char *quoted(char *text)
 {
@@ -33,6 +34,8 @@ static char *fake_reply(const char *subject)
 {
 	const char *listed = copies[strstr(subject, ".m2.") != NULL];
 
+	if (strstr(subject, "agentd.volume.list") && listed == RESTARTING)
+		return xstrdup("{'error':{'code':'UNREACHABLE','message':'no responders'}}");
 	if (strstr(subject, "agentd.volume.list"))
 		return listed ? xasprintf("{'ok':{'copies':[%s]}}", listed)
 			      : xstrdup("{'error':{'code':'TIMEOUT','message':'no answer'}}");
@@ -279,9 +282,12 @@ static void reuse(void)
 	ended("d2", "failed", "a new volume does not get a copy that is left");
 	like(record("d2"), "volume rm shop/data --on m1 --generation 1", "the step deletes it");
 	has_records("4", "no record names that copy");
-	copies[0] = "";
+	copies[0] = RESTARTING;
 	ask("deploy", "{'deploy':'d3','manifest':" MOUNTING "}");
-	ended("d3", "done", "without the copy, the volume is created");
+	ended("d3", "failed", "nor does it get a copy that the machine has not listed");
+	copies[0] = "";
+	ask("deploy", "{'deploy':'d4','manifest':" MOUNTING "}");
+	ended("d4", "done", "without the copy, the volume is created");
 }
 
 static void no_history(void)
