@@ -9,4 +9,9 @@
 # shellcheck disable=SC2119 # the default streams
 { bus_start && streams_make; } || bail 'cannot start the bus'
 printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
-PLOYZ_CONTEXT=./context SUDO_USER=ada tests/lib/transcript.pl tests/program/transcripts/withheld.txt "$work" "$bus_port"
+echo 'key = CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=' >>"$work/context"
+port=$(free_port)
+start "$work/streams.log" tests/lib/fake-streams.pl "$port" "$work"
+within 30 listens "127.0.0.1:$port" || bail 'cannot start the fake streams'
+STREAM_PORT=$port PLOYZ_CONTEXT=./context SUDO_USER=ada \
+	tests/lib/transcript.pl tests/program/transcripts/withheld.txt "$work" "$bus_port"
