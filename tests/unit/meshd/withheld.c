@@ -1,9 +1,10 @@
-/* Tests that meshd compacts, empties, accepts or replaces no store, and deletes no mirror, after
- * one of its checks has refused. The servers and the other machines are fakes. */
+/* Tests that meshd compacts, empties, accepts, removes or replaces no store, and deletes no mirror,
+ * after one of its checks has refused. The servers and the other machines are fakes. */
 #include "meshd/integrity/integrity.h"
 #include "meshd/quorum/change.h"
 
-#include <fcntl.h>
+#include <sodium.h>
+#include <sys/mman.h>
 
 #include "lib/store/yield.h"
 #include "tests/tap.h"
@@ -51,6 +52,24 @@ enum fault {
 	RESTART_LOSES,
 	FLUSH_FAILS,
 	SUPERSEDED,
+	/* The upload of a backup. */
+	OTHER_UPLOADER,
+	UPLOAD_INCOMPLETE,
+	RECORDS_MISSING,
+	RECORD_INVALID,
+	RECORD_REFUSED,
+	STORE_IN_USE,
+	/* The servers of a replicated store. */
+	NEWCOMER_DOWN,
+	NEWCOMER_BEHIND,
+	LEADER_STAYS,
+	MEMBER_STAYS,
+	WRONG_SIZE,
+	STREAM_BEHIND,
+	FOLLOWER_SHORT,
+	OLD_MAJORITY,
+	REOPENED_NO_FSYNC,
+	REOPENING_LOSES,
 };
 
 constexpr int64_t LAST_SEQUENCE = 7;
@@ -65,6 +84,10 @@ static struct world {
 	struct map leases;
 	char **effects; /* each kind once, in their order */
 	void *request;
+	/* The next quorum has m1, m2 and the newcomer m4. */
+	bool replicated;
+	bool has_leaver;	       /* m3 is still a member */
+	bool moved[STREAMS_COUNT + 1]; /* m2 leads the stream, or the meta group, instead of m1 */
 	/* The pending callbacks. */
 	poll_fn on_poll;
 	accounting_fn on_account;
@@ -198,7 +221,7 @@ void stream_manage(struct bus *, const char *, enum stream_verb verb, const char
 
 int snapshot_file(const char *, struct failure *)
 {
-	return open("/dev/null", O_RDWR | O_CLOEXEC);
+	return memfd_create("snapshot", MFD_CLOEXEC);
 }
 
 struct snapshot_copy *snapshot_save(struct bus *, const char *, const char *, int,
@@ -231,6 +254,8 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 		effect("adopt");
 	if (!streq(note->directory, tracker->note->directory) && note->store_outdated)
 		effect("empty");
+	if (world.replicated && tracker->note->current->unfinished && !note->current->unfinished)
+		effect("seat");
 	if (note->next)
 		effect("announce");
 	quorum_note_free(tracker->note);
@@ -384,12 +409,102 @@ void batch_ask(struct batch *batch, const char *, enum direct_verb verb, const v
 	}
 }
 
-void batch_others(struct batch *, void (*)(struct batch *, const char *))
+static void answer_sync(struct batch *batch, const char *machine, const char *server)
 {
+	struct quorum_sync *sync = codec_new(&quorum_sync_schema);
+
+	sync->current = codec_copy(&quorum_schema, world.tracker.note->current);
+	sync->server = xstrdup(server);
+	*add_item(batch) = (struct batch_item){ .key = xstrdup(machine),
+						.verb = DIRECT_SYNC,
+						.schema = &quorum_sync_schema,
+						.answer = sync };
+}
+
+void batch_others(struct batch *batch, void (*ask)(struct batch *, const char *))
+{
+	if (!world.replicated || ask != batch_sync)
+		return;
+	answer_sync(batch, "m2", "store-m2_b");
+	answer_sync(batch, "m4", world.fault == NEWCOMER_DOWN ? nullptr : "store-m4_d");
+}
+
+static void add_follower(json_t *cluster, const char *server, bool current)
+{
+	json_array_append_new(
+		json_object_get(cluster, "replicas"),
+		json_pack("{s:s, s:s, s:b}", "name", server, "peer", server, "current", current));
+}
+
+/* `group` is a stream, or STREAMS_COUNT for the meta group. */
+static json_t *make_cluster(size_t group)
+{
+	static const char *const servers[] = { "store-m1_a", "store-m2_b", "store-m3_c" };
+	const bool meta = group == STREAMS_COUNT;
+	const size_t leader = world.fault == LEADER_STAYS && !meta ? 2 : world.moved[group];
+	json_t *cluster = json_pack("{s:s, s:[]}", "leader", servers[leader], "replicas");
+
+	for (size_t i = 0; i < 2u + world.has_leaver; i++)
+		if (i != leader)
+			add_follower(cluster, servers[i], true);
+	add_follower(cluster, "store-m4_d",
+		     world.fault != (meta ? NEWCOMER_BEHIND : STREAM_BEHIND));
+	return cluster;
+}
+
+/* Returns the answer to JSZ. The faults concern m4, except those of the coordinator's restart. */
+static json_t *make_server(const char *server)
+{
+	const struct tracker *tracker = &world.tracker;
+	const bool own = streq(server, "store-m1_a"), newcomer = streq(server, "store-m4_d");
+	const bool lacks = (newcomer && world.fault == FOLLOWER_SHORT) ||
+			   (newcomer && world.fault == RESTART_LOSES && !tracker->note->unsynced &&
+			    tracker->loads_unsynced) ||
+			   (own && world.fault == REOPENING_LOSES && !tracker->loads_unsynced);
+	const bool syncs = !(newcomer && world.fault == NO_FSYNC) &&
+			   !(own && world.fault == REOPENED_NO_FSYNC);
+	json_t *streams = json_array();
+
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		json_array_append_new(streams, json_pack("{s:s, s:{s:I}, s:o}", "name",
+							 streams_rows[i].name, "state", "last_seq",
+							 (json_int_t)(LAST_SEQUENCE - lacks),
+							 "cluster", make_cluster(i)));
+	return json_pack("{s:{s:{s:b}, s:o, s:[{s:o}]}}", "data", "config", "sync_always", syncs,
+			 "meta_cluster", make_cluster(STREAMS_COUNT), "account_details",
+			 "stream_detail", streams);
+}
+
+/* nats-server derives a peer's id from its name. */
+static void add_peer(json_t *peers, const char *server)
+{
+	static const char digits[] =
+		"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	char id[9] = "";
+
+	crypto_hash_sha256(hash, (const unsigned char *)server, strlen(server));
+	for (size_t i = 0; i < sizeof(id) - 1; i++)
+		id[i] = digits[hash[i] % strlen(digits)];
+	json_object_set_new(peers, id, json_pack("{s:b}", "known", true));
+}
+
+/* Returns the answer to RAFTZ. */
+static json_t *make_groups(void)
+{
+	_cleanup_json_ json_t *peers = json_object();
+	json_t *groups = json_object();
+
+	add_peer(peers, "store-m2_b");
+	add_peer(peers, world.fault == OLD_MAJORITY ? "store-m3_c" : "store-m4_d");
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		json_object_set_new(groups, streams_rows[i].name,
+				    json_pack("{s:i, s:O}", "size", 3, "peers", peers));
+	return json_pack("{s:{s:o}}", "data", "account", groups);
 }
 
 /* Only the append that settles a stream has headers, and its refusal names the last sequence. */
-void batch_request(struct batch *batch, struct bus *, const char *,
+void batch_request(struct batch *batch, struct bus *, const char *subject,
 		   const struct bus_headers *headers, json_t *body)
 {
 	struct batch_item *item = add_item(batch);
@@ -397,20 +512,43 @@ void batch_request(struct batch *batch, struct bus *, const char *,
 	if (headers && world.fault != WRITES_CONTINUE)
 		failure_set(&item->failure, FAILURE_FAILED, nullptr, "wrong last sequence: %lld",
 			    (long long)LAST_SEQUENCE);
+	if (streq(subject, SYSTEM_JSZ))
+		item->json = make_server(json_string_value(json_object_get(body, "server_name")));
+	if (streq(subject, SYSTEM_RAFTZ))
+		item->json = make_groups();
+	world.moved[STREAMS_COUNT] ^= streq(subject, SYSTEM_STEP_DOWN);
+	if (streq(subject, SYSTEM_REMOVE)) {
+		effect("remove");
+		world.has_leaver = world.fault == MEMBER_STAYS;
+	}
+	if (strstr(subject, "intent.member.")) {
+		effect("amend");
+		fail_for(RECORD_REFUSED, &item->failure);
+	}
 	json_decref(body);
 }
 
-void batch_stream(struct batch *batch, struct bus *, const char *, enum streams_id, json_t *body)
+void batch_stream(struct batch *batch, struct bus *, const char *verb, enum streams_id id,
+		  json_t *body)
 {
-	effect("pause");
-	fail_for(PAUSE_FAILS, &add_item(batch)->failure);
+	struct batch_item *item = add_item(batch);
+
+	world.moved[id] ^= streq(verb, "LEADER.STEPDOWN");
+	if (streams_is_paused(body)) {
+		effect("pause");
+		fail_for(PAUSE_FAILS, &item->failure);
+	}
 	json_decref(body);
 }
 
 void batch_streams(struct batch *batch, struct bus *)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		add_item(batch)->json = json_pack("{s:{s:{}}}", "config", "metadata");
+		add_item(batch)->json =
+			json_pack("{s:{s:{}, s:i}, s:{s:I}, s:o*}", "config", "metadata",
+				  "num_replicas", world.fault == WRONG_SIZE ? 1 : 3, "state",
+				  "last_seq", (json_int_t)LAST_SEQUENCE, "cluster",
+				  world.replicated ? make_cluster(i) : nullptr);
 }
 
 /* --- a request from another machine */
@@ -512,9 +650,9 @@ static void rebuild_mirror(void)
 	rebuild_start(&world.meshd, STREAMS_INTENT);
 }
 
-static void order(enum quorum_method method)
+static struct quorum_order *make_order(enum quorum_method method)
 {
-	_cleanup_(quorum_order_freep) struct quorum_order *order = codec_new(&quorum_order_schema);
+	struct quorum_order *order = codec_new(&quorum_order_schema);
 
 	order->id = xstrdup("q1");
 	order->method = method;
@@ -524,19 +662,88 @@ static void order(enum quorum_method method)
 		pairs_add(&order->sources, streams_rows[i].name, "m1");
 	if (world.fault == OTHER_STORE)
 		order->next->store[1]++;
+	return order;
+}
+
+/* Takes the order. */
+static void submit(struct quorum_order *order)
+{
 	change_serve(CALL, order, &world.meshd);
+	quorum_order_free(order);
 }
 
 static void migrate(void)
 {
-	order(METHOD_MIGRATION);
+	submit(make_order(METHOD_MIGRATION));
 }
 
 static void recover(void)
 {
 	if (world.fault != HEALTHY)
 		world.meshd.verdict.state = STORE_UNREACHABLE;
-	order(METHOD_RECOVERY);
+	submit(make_order(METHOD_RECOVERY));
+}
+
+static void upload(const char *part, const char *text, bool complete)
+{
+	struct saved *saved =
+		saved_new(&world.tracker, world.fault == OTHER_UPLOADER ? "/bert/u1" : "/anna/u1",
+			  part, nullptr);
+
+	HOLDS(fd_write(saved->fd, text, strlen(text)) == 0);
+	if (complete)
+		saved->state = json_pack("{s:I, s:I}", "last_seq", (json_int_t)LAST_SEQUENCE,
+					 "messages", (json_int_t)LAST_SEQUENCE);
+}
+
+/* The backup is of another cluster, and this one has its quorum. */
+static void restore(void)
+{
+	struct quorum_order *order = make_order(METHOD_RECOVERY);
+	_cleanup_free_ char *records =
+		xasprintf("{\"subject\":\"" SUBJECT_PREFIX "intent.member.m1\",\"value\":{}}\n%s",
+			  world.fault == RECORD_INVALID ? "{}\n" : "");
+
+	order->operator_ = xstrdup("anna");
+	order->backup = codec_new(&backup_ref_schema);
+	order->backup->upload = xstrdup("u1");
+	order->backup->store = xstrdup(world.fault == HEALTHY ? "s1" : "s0");
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		upload(streams_rows[i].name, "a snapshot",
+		       world.fault != UPLOAD_INCOMPLETE || i != STREAMS_SECRETS);
+	if (world.fault != RECORDS_MISSING)
+		upload(UPLOAD_RECORDS, records, true);
+	submit(order);
+}
+
+static void replicate(enum quorum_method method)
+{
+	struct quorum_order *order = make_order(method);
+
+	world.replicated = true;
+	world.has_leaver = method == METHOD_SEATS;
+	quorum_free(order->next);
+	order->next = make_quorum(method == METHOD_SEATS ? 1 : 2, 3);
+	order->next->revision = 3;
+	order->next->seats[2].machine[1] = '4';
+	order->next->seats[2].id[0] = 'd';
+	submit(order);
+}
+
+static void change_seats(void)
+{
+	replicate(METHOD_SEATS);
+}
+
+static void migrate_to_three(void)
+{
+	replicate(METHOD_MIGRATION);
+}
+
+static void migrate_large(void)
+{
+	world.meshd.poll->store[STREAMS_INTENT].messages = 1'000'000;
+	replicate(METHOD_MIGRATION);
 }
 
 static void load(void)
@@ -625,6 +832,42 @@ static const struct row {
 	{ migrate, LOAD_SHORT, "announce pause", "  not by a copy without it" },
 	{ migrate, FLUSH_FAILS, "announce pause", "  not by a copy that is not on the disk" },
 
+	{ migrate_to_three, NO_FAULT, "announce pause adopt", "a migration to three stores ends" },
+	{ migrate_to_three, NEWCOMER_DOWN, "announce", "  not unless all of them start" },
+	{ migrate_to_three, NEWCOMER_BEHIND, "announce pause", "  and join" },
+	{ migrate_to_three, WRONG_SIZE, "announce pause", "  and have a replica" },
+	{ migrate_to_three, STREAM_BEHIND, "announce pause", "  which its leader calls current" },
+	{ migrate_to_three, FOLLOWER_SHORT, "announce pause", "  and which has the last entry" },
+	{ migrate_large, NO_FAULT, "announce pause adopt",
+	  "a large store is filled without fsync" },
+	{ migrate_large, NO_FSYNC, "announce pause", "  and not used unless the others then sync" },
+	{ migrate_large, RESTART_LOSES, "announce pause", "  and keep their entries" },
+	{ migrate_large, REOPENED_NO_FSYNC, "announce pause", "  and the coordinator syncs" },
+	{ migrate_large, REOPENING_LOSES, "announce pause", "  and keeps its entries" },
+
+	{ change_seats, NO_FAULT, "remove seat", "a change of the seats removes a store" },
+	{ change_seats, LEASE_TAKEN, "", "  not without the cluster's lease" },
+	{ change_seats, NEWCOMER_DOWN, "", "  not unless its successor starts" },
+	{ change_seats, NEWCOMER_BEHIND, "", "  not before that has joined" },
+	{ change_seats, LEADER_STAYS, "", "  not while it leads a stream" },
+	{ change_seats, MEMBER_STAYS, "remove", "its seat stays while it is a member" },
+	{ change_seats, OLD_MAJORITY, "remove", "  or counts for a majority" },
+	{ change_seats, WRONG_SIZE, "remove", "  or a stream has too few replicas" },
+	{ change_seats, STREAM_BEHIND, "remove", "  or its successor is not current" },
+	{ change_seats, FOLLOWER_SHORT, "remove", "  or lacks the last entry" },
+
+	{ restore, NO_FAULT, "announce amend adopt", "a backup replaces an empty store" },
+	{ restore, STORE_IN_USE, "", "  not one that has manifests" },
+	{ restore, HEALTHY, "", "  not its own store, which has its quorum" },
+	{ restore, OTHER_UPLOADER, "", "  not from another operator's upload" },
+	{ restore, UPLOAD_INCOMPLETE, "", "  not from an incomplete upload" },
+	{ restore, LOAD_SHORT, "announce", "  not by a copy that lacks the last entry" },
+	{ restore, RESTART_LOSES, "announce", "  not by one that has lost entries in its restart" },
+	{ restore, RECORDS_MISSING, "announce", "  not without the records of the machines" },
+	{ restore, RECORD_INVALID, "announce amend", "  not if one of them is invalid" },
+	{ restore, RECORD_REFUSED, "announce amend", "  not if the store refuses one" },
+	{ restore, FLUSH_FAILS, "announce amend", "  not by a copy that is not on the disk" },
+
 	{ load, NO_FAULT, "create", "the coordinator loads a stream into the next store" },
 	{ load, OTHER_COORDINATOR, "", "  no other machine does" },
 	{ load, HEALTHY, "", "  and not into the store that is in use" },
@@ -657,6 +900,7 @@ static void prepare(enum fault fault)
 				 .verdict.state = world.state };
 	note->current = make_quorum(1, fault == SINGLE_STORE ? 1 : 3);
 	note->current->unfinished = fault == UNFINISHED;
+	marker.seen[STREAMS_MANIFESTS].sequence = fault == STORE_IN_USE;
 	map_put(&world.leases, LEASE_CLUSTER, &world.own_lease);
 	fail_for(KNOWN_ERROR, &meshd->error);
 	if (fault == NEW_ERROR)
@@ -689,6 +933,7 @@ static void clean_up(void)
 	if (world.fault != CHANGING)
 		change_free_all(&world.tracker);
 	rebuild_free(&world.meshd);
+	saved_free_all(&world.tracker);
 	poll_free(world.meshd.poll);
 	failure_clear(&world.meshd.error);
 	quorum_note_free(world.tracker.note);
