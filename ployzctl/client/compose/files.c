@@ -272,6 +272,10 @@ static struct node *secret_of(struct compose *c, const struct node *secret, cons
 		remark_add(c, path, REMARK_NOTE,
 			   "the secret is stored as one line of UTF-8, without its line end");
 		value = line;
+	} else if (!line && bytes && !text_is_valid(bytes, size)) {
+		remark_add(c, path, REMARK_WARNING,
+			   "the secret is not text in UTF-8, and is stored byte for byte; if it is "
+			   "text, save it as UTF-8");
 	}
 	file = sealing_add(c, secret, label, value, value == bytes ? size : strlen(value));
 	if (!path && compose_at(secret, "content")) {

@@ -51,11 +51,12 @@ static void take_line(struct secret_input *set, const char *from)
 			      "warning: %s is not text in UTF-8, and only its line end is removed; "
 			      "save it as UTF-8, or use --raw",
 			      from);
-	} else if (str_starts(set->value, "\xff\xfe") || str_starts(set->value, "\xfe\xff")) {
-		terminal_line(stderr,
-			      "warning: %s looks like UTF-16, and is stored unchanged; if it is "
-			      "text, save it as UTF-8",
-			      from);
+	} else if (!text_is_valid(set->value, set->size)) {
+		terminal_line(
+			stderr,
+			"warning: %s is not text in UTF-8, and is stored byte for byte; if it "
+			"is text, save it as UTF-8, or else use --raw",
+			from);
 	}
 }
 
