@@ -61,7 +61,7 @@ endif
 ifeq ($(call is_gcc_16,$(CC)),yes)
 GCC = $(CC)
 else
-GCC = $(error cannot compile with $(CC): Ployz needs GCC 16 or newer; run `make setup` as root, or name one with CC=)
+GCC = $(error cannot compile with $(CC): Ployz needs GCC 16 or newer; name one with CC=, or leave CC unset and run `make setup` as root)
 endif
 
 # ccache is used if it can write its directory; CCACHE= turns it off. The objects do not name the clone's directory, so
