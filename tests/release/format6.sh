@@ -109,7 +109,14 @@ taken_use() { # taken_use SET WHEN
 	ok "$2, this tree deploys a change to the branch" ctl m1 deploy -f "$file" --namespace "$own"
 	ok "$2, the change uses the branch's value" within 30 serves "web.$own" /env/URL pg://shop:own@other
 	if is_rolling; then
-		ok "$2, the release's ployzctl finds no further change" release_ctl plan -f "$file" --namespace "$own"
+		run release_ctl plan -f "$file" --namespace "$own"
+		if [ "$1" = half ]; then
+			# The release's placerd would store the derived keys beside the manifest again.
+			is "$(printf '%s\n' "$out" | sed -n 's/^ *[-+~] //p' | xargs)" 'namespace derived keys: in the manifest to beside the manifest' \
+				"$2, the release would only move the derived keys"
+		else
+			exits 0 "$2, the release's ployzctl finds no further change"
+		fi
 		ok "$2, it rolls the branch back" release_ctl rollback "$own" --to 1 --yes
 	else
 		ok "$2, the branch is rolled back" ctl m1 rollback "$own" --to 1 --yes

@@ -2,10 +2,10 @@
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/machines.sh and its other steps
 # While the release runs, apt and `upgrade run` refuse this tree's package, and leave everything as it was.
 
-# Prints the state of the package, the units that run, the links of postinst, and the processes that prerm does not stop.
+# Prints the state of the package, the daemons that run, the links of postinst, and the processes that prerm does not stop.
 installation() {
 	on m1 dpkg-query --show --showformat '${Version} ${Status}\n' ployz
-	on m1 systemctl list-units --state=running --plain --no-legend 'ployz*.service' | cut -d ' ' -f 1
+	on m1 systemctl list-units --state=running --plain --no-legend 'ployz*.service' | cut -d ' ' -f 1 | grep -v @
 	on m1 find /etc /usr/lib/systemd -lname '/usr/share/ployz/*' | sort
 	for name in store nats meshd agentd leased placerd routed dnsd gateway; do
 		on m1 systemctl show --property=MainPID ployz-$name

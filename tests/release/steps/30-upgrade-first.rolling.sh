@@ -5,3 +5,4 @@
 upgrade_one m1 'new old old'
 views_record half ctl m1
 views_keep_values before half 'half-way, the stored values'
+views_compare fields before half 'half-way, the JSON fields' 'ns show'

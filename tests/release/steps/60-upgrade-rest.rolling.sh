@@ -4,7 +4,7 @@
 # makes a standby and a record again.
 
 spare_make late m2
-views_record last release_ctl
+views_record last on m1 /root/release-ployzctl
 last_views=last
 
 upgrade_one '' 'new new new'
