@@ -78,9 +78,10 @@ static int each_request(struct reception *rx, int (*on_file)(struct reception *r
 			int (*on_link)(struct reception *rx))
 {
 	struct frame frame = { 0 };
-	int r = 0;
+	int r = spool_rewind(rx->requests);
 
-	rewind(rx->requests);
+	if (r < 0)
+		return r;
 	while ((r = frame_read(rx->requests, &frame, rx->request)) == 0 &&
 	       frame.kind != FRAME_END) {
 		const bool file = frame.kind == FRAME_FILE;

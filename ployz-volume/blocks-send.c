@@ -392,8 +392,7 @@ static int list_paths(struct sending *s)
 	int r = 0;
 
 	frame_write(s->paths, (struct frame){ .kind = FRAME_END }, NULL);
-	r = frame_flush(s->paths);
-	rewind(s->paths);
+	r = spool_rewind(s->paths);
 	while (r == 0 && (r = frame_read(s->paths, &frame, s->run)) == 0 && frame.kind != FRAME_END)
 		if (s->work->job->final || frame.number == INT64_MAX ||
 		    !has_gained_holes(s->run, (int64_t)frame.number))
@@ -430,10 +429,10 @@ static int exchange(struct sending *s, struct failure *failure)
 
 	if (r == 0)
 		r = store_answers(s);
+	if (r == 0)
+		r = spool_rewind(s->requests) ?: spool_rewind(s->answers);
 	if (r < 0)
 		return r;
-	rewind(s->requests);
-	rewind(s->answers);
 	r = listing_each(s->changes, send_change, &(struct turn){ s, failure });
 	if (r == 0)
 		r = put(s, (struct frame){ .kind = FRAME_END }, NULL);

@@ -217,12 +217,10 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 	return 0;
 }
 
-/* Makes a written file readable from its start. Returns 0 or a negative errno. */
-static int finish_file(FILE *file)
+int spool_rewind(FILE *file)
 {
-	if (fflush(file) != 0 || ferror(file))
+	if (fflush(file) != 0 || ferror(file) || fseek(file, 0, SEEK_SET) < 0)
 		return -(errno ?: EIO);
-	rewind(file);
 	return 0;
 }
 
@@ -231,9 +229,8 @@ static int finish_file(FILE *file)
 int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 {
 	struct reader new;
-	int r = 0;
+	int r = spool_rewind(changes->listing);
 
-	rewind(changes->listing);
 	for (reader_start(&new, changes->listing); r == 0 && new.valid; reader_next(&new)) {
 		const struct record *record = &new.record;
 		const struct change change = {
@@ -298,7 +295,7 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 	if (r == 0) {
 		while (m.old.valid)
 			remove_old(&m);
-		r = old && ferror(old) ? -EIO : finish_file(changes->removals) ?: finish_file(changes->listing);
+		r = old && ferror(old) ? -EIO : spool_rewind(changes->removals) ?: spool_rewind(changes->listing);
 		if (r == 0 && renameat(state, draft, state, name) < 0)
 			r = -errno;
 		if (r < 0)

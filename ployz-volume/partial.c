@@ -102,9 +102,11 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 int partial_prune(FILE *requests, struct failure *failure)
 {
 	_cleanup_free_ struct pruning *p = xcalloc(1, sizeof(*p));
+	const int r = spool_rewind(requests);
 
+	if (r < 0)
+		return fail_errno(failure, -r, "read the list of the pass");
 	p->requests = requests;
 	p->wanted = p->data + sizeof(struct hash);
-	rewind(requests);
 	return scan_tree(SANDBOX_VOLUME, visit, p, failure);
 }

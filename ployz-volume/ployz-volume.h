@@ -304,6 +304,9 @@ struct change {
 typedef int (*change_fn)(const struct change *change, void *userdata);
 /* Calls `fn` in the order of the scan. Returns 0, or the first negative errno. */
 int listing_each(const struct changes *changes, change_fn fn, void *userdata);
+/* Makes a temporary file readable from its start. Returns a negative errno if a write has failed.
+ */
+[[nodiscard]] int spool_rewind(FILE *file);
 /* Records that the receiver has the changes. */
 [[nodiscard]] int listing_commit(const struct changes *changes, struct failure *failure);
 [[nodiscard]] int listing_forget(int state, const char *name, struct failure *failure);

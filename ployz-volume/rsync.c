@@ -121,11 +121,10 @@ int rsync_send(const struct work *work, const struct changes *changes, struct fa
 	_cleanup_(strv_freep) char **argv = send_command(work->job->rate);
 	struct relay relay;
 	struct run run;
-	int r;
+	int r = spool_rewind(changes->paths);
 
-	if (fflush(changes->paths) != 0 || ferror(changes->paths))
-		return fail_errno(failure, errno ?: EIO, "store the listing of the volume");
-	rewind(changes->paths);
+	if (r < 0)
+		return fail_errno(failure, -r, "store the listing of the volume");
 	run_open(&run);
 	r = relay_start(&relay, work->stream, &work->report->done_bytes);
 	if (r < 0)
