@@ -86,10 +86,10 @@ static int make_private(int mounts)
 	_cleanup_close_ int here = open(".", O_PATH | O_CLOEXEC);
 
 	if (root < 0 || here < 0 || setns(mounts, CLONE_NEWNS) < 0 ||
-	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 || fchdir(root) < 0 ||
-	    chroot(".") < 0 || fchdir(here) < 0)
+	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 || fchdir(root) < 0)
 		return -errno;
-	return 0;
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Chroot): `here` lies inside the restored root. */
+	return chroot(".") < 0 || fchdir(here) < 0 ? -errno : 0;
 }
 
 static int switch_root(int mounts)

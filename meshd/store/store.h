@@ -268,8 +268,7 @@ json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
 
 /* --- snapshot.c: copies a stream to and from a file */
 
-/* Creates an unnamed file in `directory`. Returns its descriptor, or a negative errno with
- * `failure` set. */
+/* Returns a new unnamed file in `directory`, or a negative errno with `failure` set. */
 int snapshot_file(const char *directory, struct failure *failure);
 /* Decodes a reply from nats-server and returns a new reference, or NULL. `failure` is also set if
  * the server refused the request. */
@@ -398,8 +397,7 @@ void tail_polled(struct tail *tail, const struct polled_stream *mirror);
 /* Whether the mirror has been read, or has had time for that. */
 bool tail_is_ready(const struct tail *tail);
 
-/* --- lost.c: reports the entries that are lost with a generation, until an operator dismisses them
- */
+/* --- lost.c: reports the entries that a generation has lost, until an operator dismisses them */
 
 struct lost {
 	struct lost_report *report;	   /* the contents of lost.json; NULL: none */

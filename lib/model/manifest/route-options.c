@@ -151,8 +151,8 @@ static bool url_valid(const char *url)
 							: "";
 	_cleanup_free_ char *authority = xstrndup(rest, strcspn(rest, "/?#"));
 
-	for (const unsigned char *p = (const unsigned char *)rest; *p; p++)
-		if (!isascii(*p) || !isgraph(*p))
+	for (const char *p = rest; *p; p++)
+		if (!isascii(*p) || !isgraph((unsigned char)*p))
 			return false;
 	return authority_valid(authority);
 }

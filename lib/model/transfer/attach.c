@@ -79,7 +79,8 @@ static int check_upload(const void *object, struct failure *failure)
 {
 	const struct image_upload *upload = object;
 	_cleanup_free_ char *prefix = xasprintf(IMAGE_BUILT "%s/", upload->ns);
-	const char *rest = str_starts(upload->image, prefix) ? upload->image + strlen(prefix) : "";
+	const char *rest = str_starts(upload->image, prefix) ? upload->image + strlen(prefix)
+							     : strchr(upload->image, '\0');
 	const char *tag = rest + strspn(rest, "abcdefghijklmnopqrstuvwxyz0123456789-_");
 
 	if (tag > rest && *tag == ':' &&
