@@ -80,7 +80,8 @@ if ($name eq 'nats-server') {
 	close $_ while accept $_, $listener;
 } else {
 	my $status = -e "$ENV{FAKES}/$name.status" && setting("$ENV{FAKES}/$name.status", 'status');
-	$SIG{USR1} = sub { notify('STATUS=running') };
-	notify(($status ? "STATUS=$status\n" : '') . 'READY=1');
+	$SIG{USR1} = sub { notify("X_PLOYZ_PROBLEMS=\nSTATUS=running") };
+	my ($problem) = ($status || '') =~ /^problem: (.*)/;
+	notify(($problem ? "X_PLOYZ_PROBLEMS=$problem\n" : '') . ($status ? "STATUS=$status\n" : '') . 'READY=1');
 }
 sleep while 1;

@@ -41,7 +41,7 @@ compiler cc 15
 compiler gcc-16 15
 build
 is "$code $(echo "$err" | grep -c .)" '2 1' 'without GCC 16, make stops with one line'
-like "$err" 'needs GCC 16 or newer; run `make setup`' 'which names the remedy'
+like "$err" 'needs GCC 16 or newer; name one with CC=, or leave CC unset and run `make setup`' 'which names the remedy'
 run make clean
 exits 0 'a target that compiles nothing still works'
 
