@@ -3,6 +3,7 @@
 #include "agentd/agentd.h"
 #include "agentd/deploy/takeover.h"
 #include "agentd/watch/disks.h"
+#include "lib/daemon/config-keys.h"
 
 #include <unistd.h>
 
@@ -103,6 +104,8 @@ static void check(struct problem_list *list, void *userdata)
 	image_data_check(agentd, list);
 	freezer_check(agentd->freezer, list);
 	image_watch_check(agentd, list);
+	/* All daemons share the file, so one report for the machine is enough. */
+	config_keys_report(list, agentd->daemon->config->config);
 }
 
 static void poll_all(void *userdata)

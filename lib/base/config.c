@@ -10,6 +10,7 @@
 
 #define CONFIG_FILE_MAX (256 * 1024)
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define NO_BREAK_SPACE "\xc2\xa0"
 
 static const struct config_row *find(const struct config_row *rows, const char *key, size_t length)
 {
@@ -22,7 +23,7 @@ static const struct config_row *find(const struct config_row *rows, const char *
 static int unknown(const struct config_row *rows, const char *dashes, const char *key,
 		   struct failure *failure)
 {
-	const char *names[64];
+	const char *names[128];
 	const char *nearest;
 	size_t n = 0;
 
@@ -146,14 +147,31 @@ int config_set(const struct config_row *rows, void *config, const char *key, con
 	return row_set(row, config, value, failure);
 }
 
+/* Returns the length of the blank at `s`, or 0. Text that was copied from a page can have a no-break
+ * space in place of a space. */
+static size_t blank_at(const char *s)
+{
+	if (str_starts(s, NO_BREAK_SPACE))
+		return strlen(NO_BREAK_SPACE);
+	return *s == ' ' || *s == '\t' || *s == '\v' || *s == '\f' || *s == '\r';
+}
+
+static size_t blanks_at(const char *s)
+{
+	size_t length = 0;
+
+	while (blank_at(s + length))
+		length += blank_at(s + length);
+	return length;
+}
+
 static char *trim(char *s)
 {
-	size_t n;
+	char *end = s += blanks_at(s);
 
-	while (isspace((unsigned char)*s))
-		s++;
-	for (n = strlen(s); n > 0 && isspace((unsigned char)s[n - 1]); n--)
-		s[n - 1] = '\0';
+	while (end[blanks_at(end)])
+		end += blanks_at(end) + 1;
+	*end = '\0';
 	return s;
 }
 
@@ -238,11 +256,11 @@ int config_parse(const struct config_row *rows, void *config, const char *path, 
 
 static bool sets(const char *line, const char *key)
 {
-	line += strspn(line, " \t");
+	line += blanks_at(line);
 	if (!str_starts(line, key))
 		return false;
 	line += strlen(key);
-	return line[strspn(line, " \t")] == '=';
+	return line[blanks_at(line)] == '=';
 }
 
 char *config_text_add(const char *text, const char *key, const char *value)

@@ -12,6 +12,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/base/terminal.h"
+#include "lib/daemon/config-keys.h"
 #include "lib/daemon/guard.h"
 #include "lib/daemon/health.h"
 
@@ -146,6 +147,11 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	if (r < 0)
 		return r;
 	if (common->check) {
+		r = config_keys_check(common->config, &failure);
+		if (r < 0) {
+			log_failure(&failure);
+			return r;
+		}
 		printf("%s: configuration valid\n", name);
 		return 0;
 	}

@@ -4,6 +4,7 @@
  *   guard       who may send requests to a daemon
  *   disk        the room on a file system
  *   check       problems of files, disks, limits, ports, projections and the clock
+ *   config-keys finds the keys of ployz.conf that no program reads
  *   health      a daemon's list of problems; a part of daemon
  *   subprocess  a program that a daemon runs and waits for
  *   flush       writes a file system to its disk

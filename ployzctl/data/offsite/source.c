@@ -22,6 +22,12 @@ static int take_variables(const char *path, struct recovery *recovery)
 
 		if (streq(variable->key, "RESTIC_PASSWORD") && *variable->value)
 			recovery->password = xstrdup(variable->value);
+		/* restic reads only the second name, and Amazon's tools prefer the first. */
+		else if (streq(variable->key, "AWS_REGION"))
+			pairs_add(&recovery->variables, "AWS_DEFAULT_REGION", variable->value);
+		else if (streq(variable->key, "AWS_DEFAULT_REGION") &&
+			 pairs_get(&variables, "AWS_REGION"))
+			continue;
 		else if (!streq(variable->key, "RESTIC_REPOSITORY") ||
 			 !streq(variable->value, recovery->repository))
 			pairs_add(&recovery->variables, variable->key, variable->value);

@@ -88,6 +88,7 @@ static const struct {
 	{ "on = 1\non = Off\n", false, NULL, "nobody 3 1s no *:80" },
 	{ "# nothing\rname = x y\r\rlevel=1\r", false, NULL, "x y 1 1s no *:80" },
 	{ "\r\n\rname\r\n", false, ":3: expected `key = value`", NULL },
+	{ "name\u00a0=\u00a0 x\u00a0y \u00a0\nlevel =\u00a01\n", false, NULL, "x\u00a0y 1 1s no *:80" },
 	{ "other = 1\n", true, NULL, "nobody 3 1s no *:80" },
 	{ "nam = 1\n", false, ":1: nam is not a known option (did you mean name?)", NULL },
 	{ "\nname\n", false, ":2: expected `key = value`", NULL },
