@@ -112,6 +112,22 @@ char *context_path(const char *name)
 	return path_of(name, SUFFIX);
 }
 
+char *context_recovery_path(const char *cluster)
+{
+	return path_of(cluster, ".recovery");
+}
+
+int context_check_recovery_place(const struct context *context, struct failure *failure)
+{
+	if (context->logs || access("/etc/ployz/credentials", F_OK) < 0)
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED,
+			   "run the command on your own computer, or name a place with "
+			   "--recovery-file and move the file off this machine afterwards",
+			   "cannot choose a place for the recovery file: this machine belongs to a "
+			   "cluster, and the file must outlast its loss");
+}
+
 bool context_exists(const char *name)
 {
 	_cleanup_free_ char *path = context_path(name);

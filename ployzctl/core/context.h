@@ -29,6 +29,10 @@ int context_read(struct context *context, const char *path, struct failure *fail
 int context_check_filled(const struct context *context, const char *path, struct failure *failure);
 bool context_uses_key(const struct context *context);
 char *context_path(const char *name);
+/* Returns the default path of a cluster's recovery file, which is beside the contexts. */
+char *context_recovery_path(const char *cluster);
+/* Refuses that default on an installed machine, with which the file could be lost or stolen. */
+int context_check_recovery_place(const struct context *context, struct failure *failure);
 bool context_exists(const char *name);
 /* Returns the names of the saved contexts, sorted. */
 char **context_names(void);

@@ -208,8 +208,13 @@ static int add_alert(struct ployzctl *ctl, const struct protect_options *options
 static int set_up(const struct protect_state *state, const struct protect_options *options,
 		  const struct schedule_choice *choice)
 {
-	int code = confirm(state, choice);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
 
+	if (options->offsite && !options->recovery_file &&
+	    context_check_recovery_place(&state->status.ctl->context, &failure) < 0)
+		return session_report(&failure);
+	code = confirm(state, choice);
 	if (!code && options->webhook)
 		code = add_alert(state->status.ctl, options);
 	if (!code && options->offsite)

@@ -33,7 +33,7 @@ static const struct config_row rows[] = {
 	{ "zone", CONFIG_STRING, offsetof(struct set_options, times.zone), NULL, "TZ",
 	  "time zone of the expression, such as Europe/Berlin; at first, UTC", 0, 0 },
 	{ "recovery-file", CONFIG_STRING, offsetof(struct set_options, recovery_file), NULL, "FILE",
-	  "where to write the recovery file; by default, CLUSTER.recovery", 0, 0 },
+	  "where to write the recovery file; by default, ~/.config/ployz/CLUSTER.recovery", 0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_offsite_set = { rows, sizeof(struct set_options), NULL };
@@ -179,12 +179,15 @@ static int refuse_file(const struct setup *setup)
 
 static int read_file(struct setup *setup)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *named = setup->options->recovery_file;
 	struct stat st;
 	int code = 0;
 
-	setup->path = setup->options->recovery_file
-			      ? xstrdup(setup->options->recovery_file)
-			      : xasprintf("%s.recovery", setup->origin->cluster);
+	if (!named && (context_check_recovery_place(&setup->ctl->context, &failure) < 0 ||
+		       context_make_directory(&failure) < 0))
+		return session_report(&failure);
+	setup->path = named ? xstrdup(named) : context_recovery_path(setup->origin->cluster);
 	if (lstat(setup->path, &st) < 0)
 		return 0;
 	code = settings_read_file(setup->path, "name a new file with --recovery-file",

@@ -11,4 +11,4 @@
 printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
 ln -s "$PWD/tests/lib/fake-restic/recovery" "$work/listed.recovery"
 PATH=$PWD/tests/lib/fake-restic:$PATH
-PLOYZ_CONTEXT=./context SUDO_USER=ada tests/lib/transcript.pl tests/program/transcripts/offsite.txt "$work" "$bus_port"
+HOME=$work PLOYZ_CONTEXT=./context SUDO_USER=ada tests/lib/transcript.pl tests/program/transcripts/offsite.txt "$work" "$bus_port"
