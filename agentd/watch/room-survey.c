@@ -2,6 +2,7 @@
  * measures one directory after another. */
 #include "agentd/agentd.h"
 #include "agentd/watch/disks.h"
+#include "lib/model/rules/prune.h"
 
 struct directory {
 	char *path;
@@ -101,10 +102,10 @@ static void on_usage(const struct engine_answer *answer, void *userdata)
 	measure_next(survey);
 }
 
-/* `copy` may be NULL. `volume prune` leaves an archive's snapshot and a copy in transit. */
+/* `copy` may be NULL. `volume prune` also leaves an archive's snapshot and a copy in transit. */
 static enum room_use use_of(const struct volume_copy *copy)
 {
-	if (!copy)
+	if (!copy || prune_keeps(copy))
 		return ROOM_VOLUMES;
 	if (copy->capture && copy->capture->kind == CAPTURE_STANDBY)
 		return ROOM_STANDBYS;

@@ -2,6 +2,8 @@
  * (pure decision). */
 #include "ployzctl/client/copies/selection.h"
 
+#include "lib/model/rules/prune.h"
+
 /* A longer age must not reach 0, which selects every copy. */
 uint64_t selection_before(uint64_t now_usec, uint64_t age_usec)
 {
@@ -25,7 +27,7 @@ bool selection_has(const struct deletion *deletion, const struct inventory *inve
 	const struct capture *capture = item->copy ? item->copy->capture : NULL;
 
 	if (deletion->prune)
-		return item->copy && inventory_may_prune(inventory, item) &&
+		return item->copy && inventory_may_prune(inventory, item) && !prune_keeps(item->copy) &&
 		       !(deletion->ctl->schedule && item->discarded &&
 			 advice_has_own_writes(item)) &&
 		       !(deletion->ctl->schedule && item->copy->superseded_bytes) &&

@@ -1,9 +1,9 @@
 /* `ployzctl volume snapshot` and `standby`: keep one instant of volumes, on their own machines or
  * on another. */
 #include "lib/store/yield.h"
-#include <time.h>
 
 #include "lib/model/rules/copy-ranking.h"
+#include "lib/model/rules/prune.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 struct capture_options {
@@ -125,16 +125,6 @@ static int warn_of_group(struct ployzctl *ctl, const struct head *head, const ch
 	return 0;
 }
 
-static char *name_by_time(void)
-{
-	char text[sizeof("s20260101-235959")];
-	time_t now = time(NULL);
-	struct tm fields;
-
-	strftime(text, sizeof(text), "s%Y%m%d-%H%M%S", gmtime_r(&now, &fields));
-	return xstrdup(text);
-}
-
 static bool has_snapshot(const struct inventory *inventory, const char *name)
 {
 	for (size_t i = 0; i < inventory->n_items; i++)
@@ -146,13 +136,13 @@ static bool has_snapshot(const struct inventory *inventory, const char *name)
 /* The command before this one may have taken its snapshot in the same second. */
 static char *unused_name(struct ployzctl *ctl, const struct inventory *inventory)
 {
-	char *name = name_by_time();
+	char *name = prune_snapshot_name(time_now_usec());
 
 	if (!has_snapshot(inventory, name))
 		return name;
 	free(name);
 	await_pause(ctl, 1000000);
-	return name_by_time();
+	return prune_snapshot_name(time_now_usec());
 }
 
 int capture_take_each(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
@@ -271,7 +261,7 @@ int verb_volume_snapshot(struct ployzctl *ctl, const struct command *command)
 	const struct capture_options *options = command->options;
 	char *name = options->name;
 
-	if (name && (!name_valid(name) || streq(name, STANDBY_NAME)))
+	if (name && (!name_valid(name) || streq(name, STANDBY_NAME) || prune_is_time_name(name)))
 		return session_refuse(
 			FAILURE_INVALID,
 			name_valid(name)

@@ -1,4 +1,5 @@
 /* `ployzctl volume rm` and `prune`: delete a volume, or its snapshots and replaced copies. */
+#include "lib/model/rules/prune.h"
 #include "ployzctl/client/copies/selection.h"
 #include "ployzctl/data/volumes/volumes.h"
 
@@ -119,6 +120,13 @@ static const struct config_row prune_rows[] = {
 };
 const struct verb_options options_volume_prune = { prune_rows, sizeof(struct prune_options), NULL };
 
+static void report_kept(const struct inventory_item *item, const char *command)
+{
+	_cleanup_free_ char *text = inventory_describe(item);
+
+	terminal_line(stderr, "not pruned: %s; to delete it, run `ployzctl %s`", text, command);
+}
+
 static int prune(struct ployzctl *ctl, const char *ns, uint64_t age_usec)
 {
 	_cleanup_(deletion_clear) struct deletion deletion = {
@@ -142,6 +150,8 @@ static int prune(struct ployzctl *ctl, const char *ns, uint64_t age_usec)
 		if (item->copy && advice_problem(inventory, item, &kept))
 			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
 				       kept.message);
+		else if (item->copy && inventory_may_prune(inventory, item) && prune_keeps(item->copy))
+			report_kept(item, command);
 		else if (ctl->schedule && item->discarded && advice_has_own_writes(item))
 			terminal_line(stderr,
 				      "not pruned: volume %s/%s on machine %s has writes that a "

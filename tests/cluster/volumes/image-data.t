@@ -98,11 +98,14 @@ replacements() { # replacements MACHINE OTHER
 	said "${left#shop/}.*the data in an image's VOLUME does not move"
 	succeeds machine activate "$1"
 	succeeds volume prune shop --yes
+	leaves "$1" 1
+	# shellcheck disable=SC2046 # the words of the printed command
+	succeeds $(sed -n 's/^not pruned: .*`ployzctl \(volume rm .*\)`$/\1/p' "$work/out") --yes
 	leaves "$1" 0
 	writes shop four
 	succeeds ns rm shop --volumes --yes
 	leaves "$2" 0
-	case_result "$1: a move leaves it until it is pruned, and ns rm --volumes deletes it" "$work/out"
+	case_result "$1: a move leaves it until \`volume rm\`, and ns rm --volumes deletes it" "$work/out"
 }
 
 below_volume() { # below_volume MACHINE OTHER

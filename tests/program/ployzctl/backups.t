@@ -14,5 +14,5 @@ PATH=$PWD/tests/lib/fake-repository:$PATH
 port=$(free_port)
 start "$work/streams.log" tests/lib/fake-streams.pl "$port" "$work"
 within 30 listens "127.0.0.1:$port" || bail 'cannot start the fake streams'
-BUS_URL=$bus_url STREAM_PORT=$port PLOYZ_CONTEXT=./context SUDO_USER=ada \
+BUS_URL=$bus_url STREAM_PORT=$port HOME=$work PLOYZ_CONTEXT=./context SUDO_USER=ada \
 	tests/lib/transcript.pl tests/program/transcripts/backups.txt "$work" "$bus_port"
