@@ -8,16 +8,21 @@
 
 /* tests/tree/config-keys.t compares this list with the programs' tables. */
 static constexpr char KEYS[] =
-	"bridge btrfs-pool bus bus-data certificates challenge-port check choose config credentials "
+	"bridge btrfs-pool bus bus-data certificates challenge-port check choose config "
+	"credentials "
 	"dns-listen eab-in-argument engine forward gateway-access-log gateway-address "
 	"gateway-connections gateway-fallback-http gateway-fallback-https "
 	"gateway-fallback-proxy-protocol gateway-head gateway-http gateway-https gateway-ipv6 "
-	"gateway-keys gateway-passthrough gateway-proxy-protocol gateway-trust gateway-wait hardware "
-	"help image-budget init isolation join key leaf-listen lego local-ca log-level login logins "
+	"gateway-keys gateway-passthrough gateway-proxy-protocol gateway-trust gateway-wait "
+	"hardware "
+	"help image-budget init isolation join key leaf-listen lego local-ca log-level login "
+	"logins "
 	"logs machine machine-port mesh mtu name nats-server needs-userspace network no-device "
 	"operator password ployzctl pool prepare proc publish-address region restore-filter "
-	"restricted-port run run-userspace secrets sign-in signing-key ssh ssh-option state store-data "
-	"store-listen subnet temporary-filter user version volume-socket wireguard wireguard-device "
+	"restricted-port run run-userspace secrets sign-in signing-key ssh ssh-option state "
+	"store-data "
+	"store-listen subnet temporary-filter user version volume-socket wireguard "
+	"wireguard-device "
 	"wireguard-port zone";
 
 int config_keys_check(const char *path, struct failure *failure)
@@ -31,8 +36,7 @@ int config_keys_check(const char *path, struct failure *failure)
 	if (config_read(rows, (void *)&value, path, true, nullptr) < 0 ||
 	    config_read(rows, (void *)&value, path, false, failure) >= 0)
 		return 0;
-	return failure_set(failure, FAILURE_INVALID,
-			   "correct or remove that line", "%s",
+	return failure_set(failure, FAILURE_INVALID, "correct or remove that line", "%s",
 			   failure->message);
 }
 

@@ -1,4 +1,4 @@
-/* Emptied (pure): finds the paths at which a new volume takes the place of data. */
+/* Emptied (pure): finds the paths at which a deploy hides data from a service. */
 #include "placerd/planner/planner.h"
 
 #include "lib/model/rules/mounts.h"
@@ -72,9 +72,9 @@ static void check_old_mount(const struct placing *placing, const struct mount *m
 		return;
 	back = hint_redeploy(planning, "to return to it");
 	warn(placing, mount, data,
-	     next_step_new(
-		     "to keep using that data, leave the mounts as they were; after the deploy, %s",
-		     back));
+	     next_step_new("to keep using that data, leave the mounts as they were; after such a "
+			   "deploy, %s",
+			   back));
 }
 
 /* A rollback does not bring such data back. The step works before and after the deploy, except that
@@ -126,15 +126,22 @@ static void check_unused_volumes(const struct placing *placing, const struct mou
 	}
 }
 
+static bool is_pinned(const struct placing *placing)
+{
+	const struct pairs *digests = placing->planning->input->digests;
+
+	return digests && pairs_get(digests, placing->service->name);
+}
+
 static void check_mount(const struct placing *placing, const struct mount *mount)
 {
 	const struct plan_input *input = placing->planning->input;
 	const bool fresh = is_new(placing->planning, mount->volume);
-	const bool pins = input->digests && pairs_get(input->digests, placing->service->name);
 
 	/* The way back from such a deploy leaves its volume, and the file still has the mistake. A
 	 * rollback, which pins its images, is that way back. */
-	if (!fresh && (pins || !input->before || services_mount(input->before, mount->volume)))
+	if (!fresh &&
+	    (is_pinned(placing) || !input->before || services_mount(input->before, mount->volume)))
 		return;
 	if (fresh && (!input->before || !input->head->n_services))
 		check_unused_volumes(placing, mount);
@@ -161,6 +168,69 @@ static bool is_committed(const struct placing *placing, const struct mount *moun
 	return false;
 }
 
+/* --- mounts that a committed service loses */
+
+/* check_mount() reports these. */
+static bool is_emptied(const struct placing *placing, const struct mount *old)
+{
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+
+		if (mount->volume && !is_committed(placing, mount) &&
+		    is_new(placing->planning, mount->volume) &&
+		    volume_home(placing->planning, old->volume) &&
+		    covers(placing->service, mount, old->target))
+			return true;
+	}
+	return false;
+}
+
+static const struct mount *mount_at(const struct service *service, const char *target)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (streq(service->mounts[i].target, target))
+			return &service->mounts[i];
+	return nullptr;
+}
+
+/* Returns what the service loses at the path of a committed mount, or nullptr. The caller owns it.
+ */
+static char *loss_at(const struct placing *placing, const struct mount *old)
+{
+	const struct mount *now = mount_at(placing->service, old->target);
+	const struct head_volume *record =
+		old->volume ? head_volume(placing->planning->input->head, old->volume, nullptr)
+			    : nullptr;
+
+	if (record && !record->uncommitted && !service_mounts(placing->service, old->volume) &&
+	    !is_emptied(placing, old))
+		return xasprintf("loses volume %s at %s", old->volume, old->target);
+	if (!old->readonly && host_path_holds_data(old->bind) && now && !now->volume &&
+	    !streq(now->bind, old->bind))
+		return xasprintf("gets %s%s at %s, without the data of the host path %s",
+				 now->bind ? "the host path " : "a tmpfs", now->bind ?: "",
+				 old->target, old->bind);
+	return nullptr;
+}
+
+static void check_lost_mounts(const struct placing *placing)
+{
+	const char *name = placing->service->name;
+
+	for (size_t i = 0; placing->before && i < placing->before->n_mounts; i++) {
+		const struct mount *old = &placing->before->mounts[i];
+		_cleanup_free_ char *loss = loss_at(placing, old);
+
+		if (loss)
+			plan_add_warning_once(
+				placing->planning->plan,
+				warning_new(WARNING_MOUNT_LOST, OBJECT_OF(name, old->target),
+					    next_step_new("to keep using that data, mount %s at %s",
+							  old->volume ?: old->bind, old->target),
+					    "service %s %s", name, loss));
+	}
+}
+
 void emptied_warn(struct planning *planning)
 {
 	if (!planning->plan->revision || planning->input->relocation)
@@ -174,5 +244,7 @@ void emptied_warn(struct planning *planning)
 			if (mount->volume && !is_committed(placing, mount))
 				check_mount(placing, mount);
 		}
+		if (!is_pinned(placing))
+			check_lost_mounts(placing);
 	}
 }

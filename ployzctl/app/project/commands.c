@@ -10,7 +10,7 @@ struct project_options {
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
-	bool accept_variables, accept_neighbours;
+	bool accept_variables, accept_neighbours, accept_hidden_data;
 	char *watch;
 	bool rollback, rehearse;
 };
@@ -46,11 +46,15 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 		       "take a project over although its containers have other variables"), \
 		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
 		       "take a project over although other containers use its networks")
+#define HIDDEN_DATA_OPTION                                                  \
+	OPTION("accept-hidden-data", CONFIG_BOOL, accept_hidden_data, NULL, \
+	       "let a service lose a volume or a host path, or replace another project")
 static const struct config_row plan_rows[] = {
 	FILE_OPTIONS,
 	NO_BUILD_OPTION,
 	KEEP_OPTION,
 	TAKE_OVER_OPTIONS,
+	HIDDEN_DATA_OPTION,
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
 	       "also build the release, and try it on an isolated copy of the data"),
 	OPTION_MAX_PAUSE,
@@ -68,12 +72,13 @@ static const struct config_row deploy_rows[] = {
 	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
 	       "stop the Compose project of this name on a machine, and take its data"),
 	TAKE_OVER_OPTIONS,
+	HIDDEN_DATA_OPTION,
 	OPTION("pull", CONFIG_BOOL, pull, NULL,
 	       "ask the registry for the images of all services, or of the named ones"),
 	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
 	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
 	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
-	OPTION_YES(" before removing all services or hiding data"),
+	OPTION_YES(" before removing all services"),
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
 	  -1, INT64_MAX },
@@ -137,6 +142,8 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	compare_drop_unchanged(&project->values, &(*ret)->differences);
 	if (is_unnamed(&project->compose))
 		mistakes_check_unnamed(*ret, project->manifest);
+	if (project->keeps_data)
+		mistakes_refuse(ctl, *ret);
 	code = check_images(ctl, *ret) ?: takeover_check_containers(project, explain, *ret);
 	return code ?: takeover_check_firewall(project, *ret);
 }
@@ -177,6 +184,7 @@ static int read_project(struct project *project, const struct project_options *o
 {
 	int code = 0;
 
+	project->keeps_data = !options->accept_hidden_data;
 	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
 	project->takeover.accepts_variables = options->accept_variables;
@@ -320,7 +328,7 @@ static int supply(struct project *project, struct deploy_task *task,
 	int code = 0;
 
 	if (!project->values.n_sets && !node_item(project->compose.builds, 0) && !task->takeover &&
-	    !project->takeover.unsearched)
+	    !project->takeover.unsearched && !(options->rehearse && task->unnamed))
 		return 0;
 	takeover_print(project, stderr);
 	code = plan_project(project, dry_run, &plan);
@@ -337,7 +345,7 @@ static int supply(struct project *project, struct deploy_task *task,
 		return code;
 	if (moves && !task->ctl->options.json)
 		moves_print(moves, stderr);
-	code = takeover_check_search(project, plan) ?: mistakes_confirm(task, plan, false);
+	code = takeover_check_search(project, plan);
 	if (!code && !options->take_over)
 		print_shared_paths(project, stderr);
 	if (!code)
@@ -491,6 +499,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 	task.supplied = project.values.supplied;
 	task.values = &project.values;
 	task.unnamed = is_unnamed(&project.compose);
+	task.keeps_data = project.keeps_data;
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options, rehearse);
 	if (!code && ctl->options.dry_run)

@@ -29,6 +29,7 @@ struct project {
 	struct ployzctl *ctl;
 	const char *action; /* completes "cannot" */
 	bool offline;
+	bool keeps_data;	 /* see struct deploy_task */
 	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
 	struct builder *builder; /* NULL until builds_begin() */
 	struct answers platform; /* struct agent_listed of the session's machine */

@@ -18,6 +18,7 @@ int rehearsing_run(const struct project *project, rehearse_fn rehearse,
 		.supplied = project->values.supplied,
 		.pull = order->pull,
 		.is_step = true,
+		.keeps_data = project->keeps_data,
 	};
 	int code = deploy_task_plan(&task);
 

@@ -27,7 +27,8 @@ bool selection_has(const struct deletion *deletion, const struct inventory *inve
 	const struct capture *capture = item->copy ? item->copy->capture : NULL;
 
 	if (deletion->prune)
-		return item->copy && inventory_may_prune(inventory, item) && !prune_keeps(item->copy) &&
+		return item->copy && inventory_may_prune(inventory, item) &&
+		       !prune_keeps(item->copy) &&
 		       !(deletion->ctl->schedule && item->discarded &&
 			 advice_has_own_writes(item)) &&
 		       !(deletion->ctl->schedule && item->copy->superseded_bytes) &&

@@ -65,7 +65,7 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 				      operation_of(task->verb)->action, plan->ns, first);
 }
 
-static void drop_warnings(struct plan *plan, enum warning_kind kind)
+void deploy_drop_warnings(struct plan *plan, enum warning_kind kind)
 {
 	_cleanup_(strv_freep) char **texts = steal(plan->warnings), **dropped = NULL;
 	size_t kept = 0;
@@ -113,9 +113,11 @@ int deploy_task_plan(struct deploy_task *task)
 	if (!task->plan->head && operation_has(task->verb, TRAIT_REMOVES))
 		return namespace_report(task->plan->ns);
 	if (task->resets_env)
-		drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
+		deploy_drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
 	if (task->unnamed)
 		mistakes_check_unnamed(task->plan, task->manifest);
+	if (task->keeps_data)
+		mistakes_refuse(ctl, task->plan);
 	if (task->values)
 		compare_drop_unchanged(task->values, &task->plan->differences);
 	show_plan(task, task->plan);
@@ -316,8 +318,6 @@ int deploy_task_run(struct deploy_task *task)
 		return code;
 	if (task->to)
 		code = mistakes_confirm_rollback(task);
-	else
-		code = mistakes_confirm(task, task->plan, true);
 	return code ? code : deploy_task_submit(task);
 }
 
@@ -326,7 +326,6 @@ void deploy_task_clear(struct deploy_task *task)
 	for (size_t i = 0; i < task->n_fills; i++)
 		codec_clear(&fill_schema, &task->fills[i]);
 	free(task->fills);
-	strv_free(task->warned);
 	deploy_free(task->record);
 	plan_free(task->plan);
 }

@@ -336,12 +336,12 @@ struct deploy_task {
 	int64_t plan_seq;
 	char *digest;		/* of the only plan that may be executed; NULL: any */
 	struct waiting *replan; /* see struct follow_options */
-	bool is_step; /* of another command, so it prints neither its plan nor its addresses */
-	bool unnamed; /* the manifest is that of a Compose project without `name` */
+	bool is_step;	 /* of another command, so it prints neither its plan nor its addresses */
+	bool unnamed;	 /* the manifest is that of a Compose project without `name` */
+	bool keeps_data; /* a plan that would hide data is refused */
 
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
-	char **warned;	   /* from mistakes_confirm(): the warnings that need no second question */
 	bool confirmed;	   /* from mistakes_confirm_rollback() */
 	char deploy[16];   /* its id, once it is submitted */
 	bool committed;	   /* from deploy_task_submit(); also if it had nothing to change */
@@ -356,21 +356,23 @@ int deploy_task_plan(struct deploy_task *task);
 int deploy_task_measure(struct deploy_task *task);
 /* Follows the deploy to its end, and obtains its certificates. */
 int deploy_task_submit(struct deploy_task *task);
-/* Plans and submits, and asks in between if the plan removes everything or is a likely mistake. */
+/* Plans and submits, and asks in between if the plan removes everything or has lost a volume. */
 int deploy_task_run(struct deploy_task *task);
 void deploy_task_clear(struct deploy_task *task);
 /* Refuses a plan that is not based on the approved sequence. */
 int deploy_task_check_sequence(const struct deploy_task *task, const struct plan *plan);
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
+void deploy_drop_warnings(struct plan *plan, enum warning_kind kind);
 
-/* --- mistakes.c: the int functions return 0 if the deploy may continue, or else an exit code */
+/* --- mistakes.c */
 
 /* For a Compose project without `name`: adds a warning if it replaces every committed service. */
 void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest);
-/* Asks only on a terminal. `shown`: this plan is the one that deploy_task_plan() has printed. */
-int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool shown);
-/* If a volume has been deleted, names its backup and requires a confirmation. */
+/* Adds a refusal for each warning that the deploy would hide data, or replace another project. */
+void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan);
+/* If a volume has been deleted, names its backup and requires a confirmation. Returns an exit
+ * code, or 0 if the rollback may continue. */
 int mistakes_confirm_rollback(struct deploy_task *task);
 
 /* --- sweep.c */

@@ -1,4 +1,4 @@
-/* Warns and asks before a deploy or a rollback that is probably a mistake. */
+/* Refuses a deploy that would hide data, and asks before a rollback onto an empty volume. */
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/mounts.h"
@@ -50,8 +50,8 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 		warning_new(
 			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
 			next_step_new("to run both, give this project its own `name`, or "
-				      "use --namespace; after the deploy, run `ployzctl "
-				      "rollback %s --to %lld` to bring them back",
+				      "use --namespace; after such a deploy, `ployzctl "
+				      "rollback %s --to %lld` brings them back",
 				      plan->ns, (long long)plan->revision),
 			"this project has no `name`, and removes every service of "
 			"namespace %s, which may be another project's%s",
@@ -61,29 +61,28 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 				: ""));
 }
 
-int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool shown)
+void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan)
 {
-	const bool asks = !task->ctl->options.yes && !task->digest && session_can_ask();
-	bool found = false;
-	int code = 0;
+	static constexpr enum warning_kind KINDS[] = { WARNING_PROJECT_REPLACED,
+						       WARNING_PATH_EMPTIED, WARNING_MOUNT_LOST };
 
-	for (size_t i = 0; i < plan->n_warning_details; i++) {
-		const struct warning *warning = &plan->warning_details[i];
-		_cleanup_free_ char *text = warning_text(warning);
+	for (size_t k = 0; k < ARRAY_SIZE(KINDS); k++) {
+		for (size_t i = 0; i < plan->n_warning_details; i++) {
+			const struct warning *warning = &plan->warning_details[i];
 
-		if ((!warning_is(warning, WARNING_PATH_EMPTIED) &&
-		     !warning_is(warning, WARNING_PROJECT_REPLACED)) ||
-		    strv_contains(task->warned, text))
-			continue;
-		/* A plan that is printed as text has the warning, if the deploy gets that far. */
-		if (task->ctl->options.json || (asks && !shown))
-			terminal_line(stderr, "warning: %s", text);
-		strv_push(&task->warned, steal(text));
-		found = true;
+			if (warning_is(warning, KINDS[k]))
+				*array_add(plan->refusals,
+					   plan->n_refusals) = (struct plan_refusal){
+					.message = xstrdup(warning->what),
+					.hint = xasprintf(
+						"%s%sto deploy anyway, add --accept-hidden-data",
+						warning->next ?: "", warning->next ? "; " : ""),
+				};
+		}
+		/* Text would show each of them twice, but a program looks for their kinds. */
+		if (!ctl->options.json)
+			deploy_drop_warnings(plan, KINDS[k]);
 	}
-	if (found && asks && !session_confirm(false, "Deploy anyway?", "deploy", &code))
-		return code;
-	return 0;
 }
 
 /* --- rollbacks */

@@ -150,7 +150,8 @@ static int prune(struct ployzctl *ctl, const char *ns, uint64_t age_usec)
 		if (item->copy && advice_problem(inventory, item, &kept))
 			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
 				       kept.message);
-		else if (item->copy && inventory_may_prune(inventory, item) && prune_keeps(item->copy))
+		else if (item->copy && inventory_may_prune(inventory, item) &&
+			 prune_keeps(item->copy))
 			report_kept(item, command);
 		else if (ctl->schedule && item->discarded && advice_has_own_writes(item))
 			terminal_line(stderr,

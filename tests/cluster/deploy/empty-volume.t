@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: long, 28 s; needs: clients
-# A service gets an empty volume in place of its data only after a warning, and each printed way back works.
+# A service gets an empty volume in place of its data only with an option, and each printed way back works.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -35,14 +35,14 @@ manifest renamed >"$work/renamed.yaml"
 succeeds deploy -f "$work/shop.yaml"
 append shop.test a
 
-replies n 1 "deploy -f $work/renamed.yaml"
+is_refused 6 accept-hidden-data deploy -f "$work/renamed.yaml" --yes
 said 'gets the new volume renamed at /data, without the data of volume data'
 has_lines shop.test a
-succeeds deploy -f "$work/renamed.yaml"
+succeeds deploy -f "$work/renamed.yaml" --accept-hidden-data
 replies n 0 "$(step rollback)"
-replies n 1 "deploy -f $work/renamed.yaml"
+replies y 6 "deploy -f $work/renamed.yaml"
 has_lines shop.test a
-case_result 'a renamed volume: a terminal asks, and a script gets the way back' "$work/out"
+case_result 'a renamed volume: the deploy is refused, and the way back from an accepted one works' "$work/out"
 
 succeeds volume rm shop/renamed --yes
 is_refused 2 'shop/renamed has been deleted.* no off-site backup.*confirmation is required' rollback shop --to 2

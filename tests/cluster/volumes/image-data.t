@@ -28,7 +28,7 @@ deploys() {
 	  db: {image: 'rows:1', pull: never, command: [/bin/testsvc], ports: {http: {port: 8080}}, stop_grace: 1s,
 	    files: {/etc/note: text}, placement: {machines: [$2]}${3:+, $3}}
 	END
-	succeeds deploy -f "$work/$1.yaml" --yes
+	${outcome:-succeeds} deploy -f "$work/$1.yaml" --yes
 }
 
 writes() { # writes NAMESPACE LINE
@@ -142,7 +142,9 @@ below_volume() { # below_volume MACHINE OTHER
 new_volume() {
 	deploys fresh m1
 	writes fresh one
+	outcome='is_refused 6 accept-hidden-data'
 	deploys fresh m1 'mounts: [{volume: data, target: /srv/db/rows}]' 'data: {}'
+	outcome=''
 	grep -m 1 "without the data in its image's VOLUME" "$work/out" >"$work/advice"
 	grep -o 'ployzctl [^`]*' "$work/advice" | cut -d ' ' -f 2- >"$work/steps"
 	while read -r step; do
@@ -152,7 +154,7 @@ new_volume() {
 	name=$(sed -n 's|.*then mount volume \([^ ]*\) at /srv/db/rows.*|\1|p' "$work/advice")
 	deploys fresh m1 "mounts: [{volume: $name, target: /srv/db/rows}]" "$name: {}"
 	has_rows fresh one
-	case_result "the plan's steps bring back the data that a new volume hides" "$work/out"
+	case_result "the refusal's steps keep the data that a new volume would hide" "$work/out"
 }
 
 # The first deploy ends before its clean-up, and leaves an instance that has written.

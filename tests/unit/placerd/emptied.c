@@ -1,4 +1,4 @@
-/* Tests which new volumes count as taking the place of data. */
+/* Tests which changes of the mounts count as hiding data. */
 #include "tests/lib/move-rows.h"
 
 #define AT(volume, path) "{'volume':'" volume "','target':'" path "'}"
@@ -23,7 +23,7 @@ static void record_data(struct world *world)
 	record_volume(world->head, "data", "m1", VOLUME_EXCLUSIVE);
 }
 
-static const struct {
+static const struct change {
 	const char *name, *before, *after;
 	void (*edit)(struct world *world);
 	const char *objects; /* of the warnings */
@@ -54,24 +54,56 @@ static const struct {
 	  WITH(USER("pg", AT("old", "/v")) "," USER("web", AT("data", "/v"))), NULL, NULL },
 };
 
+#define NONE WITH(SERVICE("db", ""))
+#define MOUNTING(keys) WITH(USER("db", "{'target':'/v'," keys "}"))
+
+static const struct change losses[] = {
+	{ "a volume is taken away", OLD, NONE, nullptr, "db//v" },
+	{ "or given to another service", OLD,
+	  WITH(SERVICE("db", "") "," USER("web", AT("old", "/v"))), nullptr, "db//v" },
+	{ "or replaced by a host path", OLD, BIND("/srv/db"), nullptr, "db//v" },
+	{ "two volumes are exchanged",
+	  WITH(USER("db", AT("old", "/v")) "," USER("web", AT("data", "/w"))),
+	  WITH(USER("db", AT("data", "/v")) "," USER("web", AT("old", "/w"))), nullptr,
+	  "db//vweb//w" },
+	{ "not at another path", OLD, WITH(USER("db", AT("old", "/v2"))), nullptr, nullptr },
+	{ "not a deleted volume", OLD, NONE, remove_volume, nullptr },
+	{ "not with its service", OLD, WITH(SERVICE("web", "")), nullptr, nullptr },
+	{ "a renamed volume is reported once", OLD, NEW, nullptr, nullptr },
+	{ "a host path has another source", BIND("/home/ann/db"), BIND("/home/bob/db"), nullptr,
+	  "db//v" },
+	{ "or becomes a tmpfs", BIND("/srv/db"), MOUNTING("'tmpfs':'1M'"), nullptr, "db//v" },
+	{ "not the same source", BIND("/srv/db"), BIND("/srv/db"), nullptr, nullptr },
+	{ "not a socket", BIND("/run/a.sock"), BIND("/run/b.sock"), nullptr, nullptr },
+	{ "not a read-only path", MOUNTING("'bind':'/srv/a','readonly':true"), BIND("/srv/b"),
+	  nullptr, nullptr },
+};
+
+static void check(const struct change *row, enum warning_kind kind)
+{
+	struct world world = { .n_machines = 0 };
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	_cleanup_(strbuf_clear) struct strbuf objects = STRBUF_INIT;
+
+	make_world(&world, "m1");
+	commit(&world, row->before,
+	       strstr(row->before, "web") ? "db.0@m1=ready web.0@m1=ready" : "db.0@m1=ready");
+	if (row->edit)
+		row->edit(&world);
+	plan = plan_request(&world, row->after);
+	warnings_check(plan);
+	for (size_t j = 0; j < plan->n_warning_details; j++)
+		if (warning_is(&plan->warning_details[j], kind))
+			strbuf_puts(&objects, plan->warning_details[j].object);
+	is(objects.text, row->objects, row->name);
+	end_world(&world);
+}
+
 int main(void)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		struct world world = { .n_machines = 0 };
-		_cleanup_(plan_freep) struct plan *plan = NULL;
-		_cleanup_(strbuf_clear) struct strbuf objects = STRBUF_INIT;
-
-		make_world(&world, "m1");
-		commit(&world, cases[i].before, "db.0@m1=ready");
-		if (cases[i].edit)
-			cases[i].edit(&world);
-		plan = plan_request(&world, cases[i].after);
-		warnings_check(plan);
-		for (size_t j = 0; j < plan->n_warning_details; j++)
-			if (warning_is(&plan->warning_details[j], WARNING_PATH_EMPTIED))
-				strbuf_puts(&objects, plan->warning_details[j].object);
-		is(objects.text, cases[i].objects, cases[i].name);
-		end_world(&world);
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+		check(&cases[i], WARNING_PATH_EMPTIED);
+	for (size_t i = 0; i < ARRAY_SIZE(losses); i++)
+		check(&losses[i], WARNING_MOUNT_LOST);
 	return tap_done();
 }
