@@ -293,7 +293,7 @@ void spool_serve_file(struct bus_call *call, void *request, void *userdata)
 	    spool->name[strlen(spool->name) - 1] == '/')
 		spool->name[strlen(spool->name) - 1] = '\0';
 	if (is_in_memory(control->service, spool->name))
-		fail(spool, FAILURE_REFUSED, "use `exec -i` with cat, tee or tar",
+		fail(spool, FAILURE_REFUSED, "use `exec` with cat, tee or tar",
 		     "the engine cannot reach a file system in memory");
 	else if (downloads || streq(spool->name, "/"))
 		client_invite(spool->client, !downloads);

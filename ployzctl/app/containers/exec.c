@@ -2,7 +2,6 @@
 #include "ployzctl/app/containers/containers.h"
 #include "ployzctl/client/attach/attach.h"
 
-#include <poll.h>
 #include <sys/stat.h>
 
 struct exec_options {
@@ -14,11 +13,11 @@ static const struct config_row rows[] = {
 	{ "with-entrypoint", CONFIG_BOOL, offsetof(struct exec_options, request.with_entrypoint),
 	  NULL, NULL, "pass the command to the entry point, as Compose does", 0, 0 },
 	{ "interactive", CONFIG_BOOL, offsetof(struct exec_options, request.input), NULL, NULL,
-	  "pass standard input to the command (-i)", 0, 0 },
+	  "pass standard input (-i); the default, which =false turns off", 0, 0 },
 	{ "tty", CONFIG_BOOL, offsetof(struct exec_options, request.terminal), NULL, NULL,
 	  "give the command a terminal (-t); -it sets both", 0, 0 },
 	{ "no-tty", CONFIG_BOOL, offsetof(struct exec_options, no_terminal), NULL, NULL,
-	  "pass standard input without a terminal, as in Compose (-T)", 0, 0 },
+	  "give the command no terminal, as in Compose (-T)", 0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct exec_options, request.env), NULL, "KEY=VALUE",
 	  "set a variable (-e); may be repeated", 0, 0 },
 	{ "user", CONFIG_STRING, offsetof(struct exec_options, request.user), NULL, "USER",
@@ -51,9 +50,21 @@ static bool is_turned_off(const struct command *command, const char *key)
 }
 
 /* A job in the background would be stopped when it reads the terminal. */
-static bool is_on_terminal(void)
+static bool is_in_foreground(void)
 {
-	return isatty(STDOUT_FILENO) && tcgetpgrp(STDIN_FILENO) == getpgrp();
+	return tcgetpgrp(STDIN_FILENO) == getpgrp();
+}
+
+/* Reads nothing and does not wait, because a pipe may stay open and silent. */
+static bool has_input(void)
+{
+	struct stat input, null;
+
+	if (isatty(STDIN_FILENO))
+		return is_in_foreground();
+	return fstat(STDIN_FILENO, &input) == 0 &&
+	       !(S_ISCHR(input.st_mode) && stat("/dev/null", &null) == 0 &&
+		 input.st_rdev == null.st_rdev);
 }
 
 static int choose_input(const struct command *command, struct attach_command *request,
@@ -64,32 +75,12 @@ static int choose_input(const struct command *command, struct attach_command *re
 	if (no_terminal && request->terminal)
 		return failure_set(failure, FAILURE_INVALID, "specify only one of them",
 				   "cannot use option -T: it conflicts with -t");
-	if (request->input || request->terminal || is_turned_off(command, "interactive"))
+	if (request->input || is_turned_off(command, "interactive"))
 		return 0;
-	request->terminal = !no_terminal && !is_turned_off(command, "tty") && is_on_terminal();
-	request->input = no_terminal || request->terminal;
+	request->input = has_input();
+	if (!no_terminal && !is_turned_off(command, "tty"))
+		request->terminal |= isatty(STDOUT_FILENO) && is_in_foreground();
 	return 0;
-}
-
-/* Whether standard input is a file, or a pipe that is open or has data. Reads nothing, because the
- * input may be for a later command of a script. */
-static bool has_input(void)
-{
-	struct pollfd pipe = { .fd = STDIN_FILENO, .events = POLLIN };
-	struct stat st;
-
-	if (fstat(STDIN_FILENO, &st) < 0 || S_ISCHR(st.st_mode))
-		return false;
-	return poll(&pipe, 1, 0) <= 0 || pipe.revents != POLLHUP;
-}
-
-static void warn_of_input(const struct command *command, const struct attach_command *request)
-{
-	if (!request->input && !is_turned_off(command, "interactive") && has_input())
-		terminal_line(stderr,
-			      "warning: `%s` does not get standard input; add -i to pass it on, or "
-			      "</dev/null to omit it",
-			      request->command[0]);
 }
 
 /* --- the verbs */
@@ -99,7 +90,7 @@ static int check(char *const *line, const struct attach_command *command, struct
 	_cleanup_free_ char *invalid = strv_find_invalid(line);
 
 	if (invalid)
-		return failure_set(failure, FAILURE_INVALID, "pass such bytes as input, with -i",
+		return failure_set(failure, FAILURE_INVALID, "pass such bytes as input",
 				   "cannot pass argument '%s': it is not UTF-8", invalid);
 	for (char **variable = command->env; variable && *variable; variable++)
 		if (**variable == '=' || !strchr(*variable, '='))
@@ -145,10 +136,8 @@ int verb_exec(struct ployzctl *ctl, const struct command *command)
 	if (r == 0)
 		r = choose_input(command, &request, &failure)
 			    ?: check(command->argv, &request, &failure);
-	if (r == 0) {
-		warn_of_input(command, &request);
+	if (r == 0)
 		r = attach(ctl, &replica, &request, &failure);
-	}
 	if (failure_is_set(&failure))
 		session_report(&failure);
 	if (r >= 0)

@@ -50,8 +50,8 @@ ok 'input is piped in' sh -c 'cat "$1" | "$0" ployzctl exec -T web sh -c "cat >/
 typing_start "$station/env ployzctl exec web cat /tmp/dump >dump"
 typing_end
 ok 'output that is redirected at a terminal is unchanged' cmp dump "$work/random"
-like "$(ctl exec web true <page 2>&1)" 'add -i' 'unused input is reported'
-is "$(ctl exec web cat </dev/null 2>&1)" '' 'but /dev/null is not'
+is "$(ctl exec web cat <page 2>&1)" built 'also without an option'
+is "$(ctl exec web cat </dev/null 2>&1)" '' '/dev/null is empty'
 is "$({ ctl ps >/dev/null && cat; } <page)" built 'a report leaves the input of a loop alone'
 typing_start "$station/env ployzctl exec web sh"
 within 60 screen_has '# '

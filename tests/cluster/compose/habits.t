@@ -21,11 +21,16 @@ deploy_project() {
 
 # --- input
 echo rows >dump
-like "$({ ployzctl exec "$service" cat && cat; } <dump 2>&1 | tr '\n' '|')" '^warning: [^|]*add -i[^|]*\|rows\|$' 'unused input is reported once, and stays'
-for verb in exec run; do
-	like "$(within 60 test -e "$verb" | { ployzctl $verb "$service" cat 2>&1; touch "$verb"; })" 'add -i' "$verb: so is a pipe that has no data yet"
+mkfifo silent
+for engine in podman docker; do
+	use $engine
+	for verb in exec run; do
+		is "$(ployzctl $verb "$service" cat <dump 2>&1)" rows "$verb: the command gets a file"
+		is "$({ sleep 3 && echo late; } | ployzctl $verb "$service" cat 2>&1)" late '  and a pipe that has no data yet'
+		is "$(timeout 60 ployzctl $verb "$service" echo ended <>silent 2>&1; echo $?)" "$(printf 'ended\n0')" '  and need not read one that stays open'
+	done
 done
-is "$(: | { cat && ployzctl exec "$service" cat 2>&1; })" '' 'a pipe that has ended is not'
+is "$(: | { cat && ployzctl exec "$service" cat 2>&1; })" '' 'a pipe that has ended is empty'
 is "$(ployzctl exec -T "$service" cat <dump 2>&1) $(ployzctl exec -iT "$service" cat <dump)" 'rows rows' '-T passes it on'
 is "$(ployzctl exec -T --interactive=false "$service" cat <dump 2>&1)" '' 'unless that is turned off'
 run ployzctl exec -T -t "$service" true
