@@ -2,6 +2,7 @@
 #include "ployzctl/automation/protect/protect.h"
 
 #include "lib/model/recovery/offsite.h"
+#include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
 
 #define EVERY_MIN_USEC 60000000ULL

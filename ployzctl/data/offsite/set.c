@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
 #include "ployzctl/data/offsite/save.h"
 
