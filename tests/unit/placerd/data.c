@@ -102,7 +102,8 @@ static const struct row rows[] = {
 	      "start pg.0 m1\nremove db.0 m1\nvolume data m1\n" GONE) },
 	{ ROW("a volume passes to another service", "m1", DATA("db", "", "exclusive"), RUNS,
 	      SHOP(SERVICE("db", "") "," SERVICE("pg", MOUNTS("data")), "'data':{}"),
-	      "replace db.0 m1 stop-first\nstart pg.0 m1\nvolume data m1\nneeds m1") },
+	      "replace db.0 m1 stop-first\nstart pg.0 m1\nvolume data m1\nwarning: service db loses "
+	      "volume data at /v; to keep using that data, mount data at /v\nneeds m1") },
 	{ ROW("a volume becomes exclusive", "m1", DATA("db", ",'replicas':2", "colocated"),
 	      RUNS " db.1@m1=ready", DATA("db", ",'command':['x']", "exclusive"),
 	      "replace db.0 m1 stop-first\nremove db.1 m1 stop-first\nvolume data m1\nneeds m1") },

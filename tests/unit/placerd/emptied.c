@@ -23,7 +23,7 @@ static void record_data(struct world *world)
 	record_volume(world->head, "data", "m1", VOLUME_EXCLUSIVE);
 }
 
-static const struct change {
+static const struct edit_case {
 	const char *name, *before, *after;
 	void (*edit)(struct world *world);
 	const char *objects; /* of the warnings */
@@ -57,7 +57,7 @@ static const struct change {
 #define NONE WITH(SERVICE("db", ""))
 #define MOUNTING(keys) WITH(USER("db", "{'target':'/v'," keys "}"))
 
-static const struct change losses[] = {
+static const struct edit_case losses[] = {
 	{ "a volume is taken away", OLD, NONE, nullptr, "db//v" },
 	{ "or given to another service", OLD,
 	  WITH(SERVICE("db", "") "," USER("web", AT("old", "/v"))), nullptr, "db//v" },
@@ -79,7 +79,7 @@ static const struct change losses[] = {
 	  nullptr, nullptr },
 };
 
-static void check(const struct change *row, enum warning_kind kind)
+static void check(const struct edit_case *row, enum warning_kind kind)
 {
 	struct world world = { .n_machines = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
