@@ -265,6 +265,7 @@ static void on_copies_changed(void *userdata)
 		else if (control->mounts && control->fact->state == INSTANCE_READY)
 			control_allow_restarts(control);
 	}
+	client_wake_all(agentd);
 	deferred_schedule(agentd->changed);
 }
 

@@ -55,6 +55,7 @@ static void on_end(int status, const char *output, void *userdata)
 struct run *run_start(struct timerd *timerd, const struct schedule_record *schedule, int64_t number,
 		      bool due, uint64_t claimed_usec)
 {
+	_cleanup_(strv_freep) char **command = schedule_command(schedule);
 	struct run *run = xmalloc(sizeof(*run));
 
 	*run = (struct run){ .timerd = timerd,
@@ -69,7 +70,7 @@ struct run *run_start(struct timerd *timerd, const struct schedule_record *sched
 	if (schedule_is_job(run->name))
 		run->timeout_usec *= 2;
 	log_info("schedule %s: run %lld started", run->name, (long long)number);
-	run->subprocess = command_start(timerd, run->name, due, schedule->command,
+	run->subprocess = command_start(timerd, run->name, due, command,
 					run->timeout_usec + 2 * GRACE_USEC, on_end, run);
 	return run;
 }

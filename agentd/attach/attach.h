@@ -36,6 +36,8 @@ struct control *target_find(struct agentd *agentd, struct bus_call *call, const 
  * reason for giving up. */
 bool target_await(struct client *client, const char *container, bool terminal,
 		  const char **ret_why);
+/* Makes the client wait as target_await() does, for another cause. */
+void target_delay(struct client *client, const char *delay, bool terminal, const char **ret_why);
 void target_log(const struct attach_target *target, const char *format, ...) _printf_(2, 3);
 
 /* --- client.c: a stream of frames to ployzctl */
@@ -114,14 +116,32 @@ void exec_release(struct exec *exec, bool exited);
 void exec_sweep(struct agentd *agentd);
 void exec_free_all(struct agentd *agentd);
 
+/* --- one-off-data.c: the volumes and host paths of that command's container */
+struct one_off_data;
+/* Borrows all arguments, and may make mounts of `order` read-only. `name` is the container's. */
+struct one_off_data *one_off_data_new(struct client *client, const struct attach_command *request,
+				      const struct agent_start *order, const char *name);
+/* Returns whether the container may be created, or started if its id is given. Otherwise the client
+ * is woken later, or has failed. */
+bool one_off_data_poll(struct one_off_data *data, const char *container);
+/* Returns why the container must not run on its copies, or null. The caller frees the text. */
+char *one_off_data_barred(const struct one_off_data *data);
+/* Returns the target (borrowed) of a mount that was made read-only, or null. */
+const char *one_off_data_read_only(const struct one_off_data *data);
+/* Whether --with-entrypoint would have been refused for a volume. */
+bool one_off_data_refuses_entrypoint(const struct one_off_data *data);
+void one_off_data_free(struct one_off_data *data);
+
 /* --- one-off.c: the container of `ployzctl run` */
 struct one_off;
-/* Returns NULL after failing the client. */
+/* Borrows `request`. Returns NULL after failing the client. */
 struct one_off *one_off_new(struct client *client, const struct attach_command *request);
 /* Returns the id of the container (borrowed) once that may start, otherwise NULL. `settings` are
  * added to its configuration. A failure goes to the client. */
 const char *one_off_poll(struct one_off *one_off, json_t *settings);
-/* Reports to the client of a failed command which entry point was skipped, if any. */
+/* Returns false after failing the client, if a move or a restore has taken a volume. */
+bool one_off_check(const struct one_off *one_off);
+/* Reports to the client of a failed command a skipped entry point, and a read-only volume. */
 void one_off_explain(const struct one_off *one_off, bool terminal);
 /* Has the container removed. Accepts NULL. */
 void one_off_free(struct one_off *one_off);

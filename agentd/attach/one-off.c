@@ -15,6 +15,7 @@ struct one_off {
 	struct announcement *announcement;
 	struct engine_request *request;
 	struct entrypoint entrypoint;
+	struct one_off_data *data;
 };
 
 static void fail(const struct one_off *one_off, const char *hint, const char *why)
@@ -25,24 +26,17 @@ static void fail(const struct one_off *one_off, const char *hint, const char *wh
 		    one_off->client->agentd->config->daemon.machine, why);
 }
 
-/* A second writer would break the promise of an exclusive volume, and would block its move. */
-static void drop_volumes(struct client *client, struct service *service, bool terminal)
+static void drop_volumes(struct service *service)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < service->n_mounts; i++) {
 		struct mount *mount = &service->mounts[i];
-		_cleanup_free_ char *note = NULL;
 
-		if (!mount->volume) {
+		if (mount->volume)
+			codec_clear(&mount_schema, mount);
+		else
 			service->mounts[kept++] = *mount;
-			continue;
-		}
-		note = xasprintf("ployzctl: volume %s is not mounted; use `exec` for its "
-				 "data%s\n",
-				 mount->volume, terminal ? "\r" : "");
-		frame_add(&client->output, FRAME_STDERR, note, strlen(note));
-		codec_clear(&mount_schema, mount);
 	}
 	service->n_mounts = kept;
 }
@@ -58,7 +52,8 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 	order->command.deploy = xasprintf("run-%s", id);
 	order->command.generation = settled->generation;
 	order->command.opened = settled->intent;
-	drop_volumes(one_off->client, service, request->terminal);
+	if (request->volumes == ATTACH_VOLUMES_NONE)
+		drop_volumes(service);
 	if (!service->pre_deploy)
 		service->pre_deploy = codec_new(&pre_deploy_schema);
 	strv_free(service->pre_deploy->command);
@@ -69,11 +64,15 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 	job_schedule_free(steal(service->schedule));
 	one_off->run = (struct agent_run){ .command = order->command,
 					   .service = service,
+					   .volumes = order->volumes,
+					   .n_volumes = order->n_volumes,
+					   .generations = order->generations,
 					   .secrets = order->secrets,
 					   .n_secrets = order->n_secrets,
 					   .digest = order->digest,
 					   .internal = order->internal };
 	one_off->name = container_run_name(&one_off->run);
+	one_off->data = one_off_data_new(one_off->client, request, order, one_off->name);
 }
 
 static void on_announced(void *client)
@@ -187,7 +186,8 @@ const char *one_off_poll(struct one_off *one_off, json_t *settings)
 	struct agentd *agentd = one_off->client->agentd;
 
 	if (!one_off->container) {
-		if (!one_off->request && records_expect(agentd->records, one_off->name))
+		if (!one_off->request && records_expect(agentd->records, one_off->name) &&
+		    one_off_data_poll(one_off->data, nullptr))
 			create(one_off, settings);
 		return NULL;
 	}
@@ -196,6 +196,8 @@ const char *one_off_poll(struct one_off *one_off, json_t *settings)
 			fail(one_off, NEXT_STATUS, "the store has not accepted its address");
 		return NULL;
 	}
+	if (!one_off_data_poll(one_off->data, one_off->container))
+		return NULL;
 	if (filter_ensure(agentd->filter))
 		return one_off->container;
 	fail(one_off, NEXT_STATUS,
@@ -203,16 +205,39 @@ const char *one_off_poll(struct one_off *one_off, json_t *settings)
 	return NULL;
 }
 
+bool one_off_check(const struct one_off *one_off)
+{
+	_cleanup_free_ char *why = one_off_data_barred(one_off->data);
+
+	if (why)
+		client_fail(one_off->client, FAILURE_FAILED,
+			    "check what the command has done before you repeat it",
+			    "cannot finish the command of service %s/%s: %s",
+			    one_off->run.command.ns, one_off->run.service->name, why);
+	return !why;
+}
+
 void one_off_explain(const struct one_off *one_off, bool terminal)
 {
-	_cleanup_free_ char *note = NULL;
+	_cleanup_(strbuf_clear) struct strbuf note = STRBUF_INIT;
+	const char *read_only = one_off_data_read_only(one_off->data);
 
-	if (!one_off->entrypoint.skipped)
-		return;
-	note = xasprintf("ployzctl: the entry point `%s` was skipped; if the command needs it, add "
-			 "--with-entrypoint%s\n",
-			 one_off->entrypoint.skipped, terminal ? "\r" : "");
-	frame_add(&one_off->client->output, FRAME_STDERR, note, strlen(note));
+	if (one_off->entrypoint.skipped)
+		strbuf_printf(&note,
+			      "ployzctl: the entry point `%s` was skipped; if the command needs it, "
+			      "add --with-entrypoint%s%s\n",
+			      one_off->entrypoint.skipped,
+			      one_off_data_refuses_entrypoint(one_off->data)
+				      ? " --no-volumes, or run the entry point with `exec`"
+				      : "",
+			      terminal ? "\r" : "");
+	if (read_only)
+		strbuf_printf(&note,
+			      "ployzctl: %s was read-only, because a database is using it; if the "
+			      "command must write there, add --write-volumes%s\n",
+			      read_only, terminal ? "\r" : "");
+	if (note.size)
+		frame_add(&one_off->client->output, FRAME_STDERR, note.text, note.size);
 }
 
 void one_off_saved(struct agentd *agentd, int error)
@@ -236,6 +261,7 @@ void one_off_free(struct one_off *one_off)
 	if (one_off->request)
 		records_set_uncertain(agentd->records, one_off->name);
 	engine_cancel(one_off->request);
+	one_off_data_free(one_off->data);
 	entrypoint_clear(&one_off->entrypoint);
 	announce_free(one_off->announcement);
 	map_remove(&agentd->attachments.one_offs, one_off->name);

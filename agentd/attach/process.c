@@ -26,7 +26,7 @@ struct process {
 	struct job_run *job;
 	struct one_off *one_off;
 	struct exec *exec;
-	char *container; /* id of the instance's container */
+	char *container; /* id of the instance's container, and later of the one-off container */
 	char *object;	 /* /exec/ID or /containers/ID */
 	struct hijack hijack;
 	struct engine_request *request, *resizing;
@@ -69,8 +69,7 @@ static struct process *answered(struct process *process)
 
 static bool is_paused(const struct process *process)
 {
-	return !process->spawns &&
-	       freezer_knows(process->client->agentd->freezer, process->container);
+	return !process->job && freezer_knows(process->client->agentd->freezer, process->container);
 }
 
 static void allow_pause(struct process *process)
@@ -264,7 +263,8 @@ static void pass_signal(struct process *process)
 {
 	_cleanup_free_ char *path = NULL;
 
-	if (!process->signal || !process->pid)
+	/* Docker would resume a paused container for its stop signal. */
+	if (!process->signal || !process->pid || (process->one_off && is_paused(process)))
 		return;
 	path = xasprintf("%s/kill?signal=%d", process->object, process->signal);
 	if (process->job)
@@ -432,8 +432,13 @@ static void poll_create(struct process *process)
 		if (!process->one_off)
 			process->one_off = one_off_new(client, process->command);
 		id = client->finished ? NULL : one_off_poll(process->one_off, body);
-		if (id)
-			attach(process, id);
+		if (!id)
+			return;
+		free(process->container);
+		process->container = xstrdup(id);
+		process->defers_pause = true;
+		freezer_defer(client->agentd->freezer, id);
+		attach(process, id);
 	} else if (!process->request) {
 		json_object_set_new(body, "Cmd", container_strings(process->command->command));
 		json_object_set_new(body, "DetachKeys", json_string(DETACH_KEYS));
@@ -503,6 +508,9 @@ static void on_poll(void *work)
 	struct process *process = work;
 	const enum step step = process->step;
 
+	if (process->one_off && step > STEP_CREATE && step < STEP_REMOVE &&
+	    !one_off_check(process->one_off))
+		return;
 	polls[step](process);
 	if (process->step != step)
 		client_wake(process->client);
@@ -579,6 +587,9 @@ void process_serve(struct bus_call *call, void *request, void *userdata)
 
 	if (!process)
 		return;
+	if (command->volumes == ATTACH_VOLUMES_UNSET)
+		process->command->volumes = bus_call_signer(call)->creator ? ATTACH_VOLUMES_NONE
+									   : ATTACH_VOLUMES_GUARDED;
 	process->what = xasprintf("`%.200s` %s %s", command->command[0], spawns ? "beside" : "in",
 				  command->target.instance);
 	target_log(&command->target, "runs `%.200s` in %s%s", command->command[0],

@@ -69,13 +69,10 @@ static void report_wait(struct client *client, const char *delay, bool terminal)
 	client->wait_reported = true;
 }
 
-bool target_await(struct client *client, const char *container, bool terminal, const char **ret_why)
+void target_delay(struct client *client, const char *delay, bool terminal, const char **ret_why)
 {
-	const char *delay = delay_of(client->agentd, container);
 	const uint64_t now = boot_now_usec();
 
-	if (!delay)
-		return true;
 	if (!client->waiting_usec)
 		client->waiting_usec = now;
 	if (is_engine_gone(client->agentd))
@@ -84,7 +81,15 @@ bool target_await(struct client *client, const char *container, bool terminal, c
 		*ret_why = delay;
 	else if (now - client->waiting_usec > WAIT_SILENT_USEC && !client->wait_reported)
 		report_wait(client, delay, terminal);
-	return false;
+}
+
+bool target_await(struct client *client, const char *container, bool terminal, const char **ret_why)
+{
+	const char *delay = delay_of(client->agentd, container);
+
+	if (delay)
+		target_delay(client, delay, terminal, ret_why);
+	return !delay;
 }
 
 void target_log(const struct attach_target *target, const char *format, ...)

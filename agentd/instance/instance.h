@@ -364,7 +364,7 @@ void control_job_release(struct control *control);
 
 /* --- writers.c: the one-writer rule */
 struct writers {
-	struct map commands; /* name of a pre_deploy container that may run → struct writer */
+	struct map commands; /* name of a pre_deploy or one-off container → struct writer */
 	unsigned booting;    /* pending start requests of boot.c */
 };
 /* Whether both need the same host port or address, or the same volume that has one writer. */
@@ -381,6 +381,9 @@ void writers_forget_process(struct control *control);
 /* The arguments are those of conflicts_describe(); `fact` and `service` may be NULL. */
 void writers_add_command(struct agentd *agentd, const struct instance *fact,
 			 const struct service *service, const struct volume_set *volumes);
+/* Adds a one-off container. It keeps other writers only from the volumes in `alone`. */
+void writers_add_one_off(struct agentd *agentd, const char *name, const char *ns,
+			 const struct service *service, char *const *alone);
 void writers_remove_command(struct agentd *agentd, const char *name);
 void writers_clear(struct writers *writers);
 void writers_check(const struct agentd *agentd, struct problem_list *list);

@@ -5,6 +5,8 @@
 #include "agentd/instance/writer-rules.h"
 
 #define NEXT_WRITER "run `ployzctl deploy sweep %s`, or " NEXT_DEPLOY
+/* Makes a one-off container the newer of two writers, whose exclusive volumes decide. */
+static constexpr int64_t ONE_OFF_EPOCH = INT64_MAX;
 
 /* Returns the name of an exclusive volume, or the path of an inherited VOLUME, or NULL. */
 static const char *contested(const struct control *a, const struct control *b)
@@ -50,14 +52,6 @@ const char *writers_command(const struct agentd *agentd, const struct writer *wr
 	return NULL;
 }
 
-/* The plan has warned if an instance that was ready runs beside a pre_deploy command. */
-static const char *blocking_command(const struct control *control, const char **ret_volume)
-{
-	if (control->fact->state == INSTANCE_UNREADY)
-		return NULL;
-	return writers_command(control->agentd, &control->writer, NULL, ret_volume);
-}
-
 static void refuse(struct control *control, const struct control *other, const char *volume)
 {
 	_cleanup_free_ char *hint = xasprintf(NEXT_WRITER, control->fact->ns);
@@ -80,10 +74,22 @@ static void note_wait(struct control *control, const char *other, const char *vo
 		    (enum instance_state)control->fact->state, reason, NULL);
 }
 
+/* The plan has warned if an instance that was ready runs beside a pre_deploy command. */
+static bool waits_for_command(struct control *control)
+{
+	const char *volume = nullptr;
+	const char *name = writers_command(control->agentd, &control->writer, nullptr, &volume);
+	const struct writer *command = map_get(&control->agentd->writers.commands, name ?: "");
+	_cleanup_free_ char *what = command ? xasprintf("volume %s", volume) : nullptr;
+
+	if (!command || command->epoch != ONE_OFF_EPOCH)
+		return command && control->fact->state != INSTANCE_UNREADY;
+	note_wait(control, name, what);
+	return true;
+}
+
 bool writers_admit(struct control *control)
 {
-	const char *volume = NULL, *command = blocking_command(control, &volume);
-
 	for (struct map_item *i = NULL; (i = map_next(&control->agentd->controls, i));) {
 		struct control *other = i->value;
 		const char *name = other->container ? contested(control, other) : NULL;
@@ -104,7 +110,7 @@ bool writers_admit(struct control *control)
 			note_wait(control, other->fact->id, what);
 		return false;
 	}
-	return !command;
+	return !waits_for_command(control);
 }
 
 void writers_forget_process(struct control *control)
@@ -130,6 +136,17 @@ void writers_add_command(struct agentd *agentd, const struct instance *fact,
 	writer = xcalloc(1, sizeof(*writer));
 	conflicts_describe(fact->ns, fact->epoch, service, volumes, writer);
 	map_put(&agentd->writers.commands, fact->id, writer);
+}
+
+void writers_add_one_off(struct agentd *agentd, const char *name, const char *ns,
+			 const struct service *service, char *const *alone)
+{
+	struct writer *writer = xcalloc(1, sizeof(*writer));
+
+	conflicts_describe(ns, ONE_OFF_EPOCH, service, nullptr, writer);
+	strv_free(writer->exclusive);
+	writer->exclusive = strv_copy(alone);
+	map_put(&agentd->writers.commands, name, writer);
 }
 
 void writers_remove_command(struct agentd *agentd, const char *name)

@@ -28,6 +28,14 @@ static void add_starting(const struct transfer *transfer, const struct engine_vo
 		    !strv_contains(volume->paused, control->container))
 			strv_push_unique(ids, xstrdup(control->container));
 	}
+	for (struct map_item *i = NULL; (i = map_next(&agentd->writers.commands, i));) {
+		const struct instance *fact = facts_get(agentd->facts, i->key);
+
+		if (fact && fact->container && fact->state != INSTANCE_STOPPED &&
+		    freezer_concerns(agentd->freezer, transfer->name, i->value) &&
+		    !strv_contains(volume->paused, fact->container))
+			strv_push_unique(ids, xstrdup(fact->container));
+	}
 }
 
 static void on_writers_listed(const struct map *volumes, const char *error, void *userdata)

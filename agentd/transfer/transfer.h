@@ -1,6 +1,6 @@
 /* Lists, sends, receives, clones, adopts, exports and removes the copies of volumes. agentd has no
  * access to their files: the engine creates and deletes volumes, and ployz-volume reads and writes
- * them. It may use engine/, output/, locks/, volume/, stream/, image/ and lib/. */
+ * them. It may use engine/, output/, facts/, locks/, volume/, stream/, image/ and lib/. */
 #ifndef PLOYZ_AGENTD_TRANSFER_H
 #define PLOYZ_AGENTD_TRANSFER_H
 

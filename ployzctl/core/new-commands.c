@@ -3,5 +3,7 @@
 #include "ployzctl/core/core.h"
 
 const struct new_command new_commands[] = {
+	{ "run", "no-volumes" },
+	{ "run", "write-volumes" },
 	{ nullptr, nullptr },
 };

@@ -22,6 +22,18 @@ bool schedule_name_valid(const char *name)
 	return name_valid(first) && (!*slash || name_valid(slash + 1));
 }
 
+char **schedule_command(const struct schedule_record *schedule)
+{
+	char **words = nullptr;
+
+	for (char **word = schedule->command; word && *word; word++) {
+		strv_push(&words, xstrdup(*word));
+		if (word == schedule->command && streq(*word, "run") && !schedule->with_volumes)
+			strv_push(&words, xstrdup("--no-volumes"));
+	}
+	return words;
+}
+
 /* The name is the first member of each object that has this check. */
 static int check_name(const void *object, struct failure *failure)
 {
@@ -50,6 +62,8 @@ static const struct codec_field schedule_record_fields[] = {
 	FIELD(struct schedule_record, id, CODEC_NAME,
 	      .note = "differs from that of an earlier schedule with this name"),
 	FIELD(struct schedule_record, paused, CODEC_BOOL),
+	FIELD(struct schedule_record, with_volumes, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "without it, the verb `run` gets --no-volumes"),
 	FIELD(struct schedule_record, branch, CODEC_STRING,
 	      .note = "for a job, the deploy that has made its namespace a branch"),
 	FIELD(struct schedule_record, first_revision, CODEC_INT, .flags = CODEC_OMIT,

@@ -40,6 +40,7 @@ struct schedule_record {
 	char *creator; /* the operator whose scopes the runs have; NULL for a job */
 	char *id;      /* differs from that of an earlier schedule with this name */
 	bool paused;
+	bool with_volumes;	     /* see schedule_command() */
 	char *branch;		     /* of a job: as from head_branch() */
 	int64_t first_revision;	     /* of a job: as in the head of its namespace */
 	enum schedule_action action; /* what this entry has done */
@@ -104,6 +105,9 @@ static inline bool schedule_is_job(const char *name)
 /* Convert a name to its token in subjects, and back. The caller owns the result. */
 char *schedule_key(const char *name);
 char *schedule_name(const char *key);
+/* Returns the arguments with which ployzctl is started; the caller owns them. Up to version 0.5.0,
+ * `run` mounted no volumes, so it gets --no-volumes unless the record has `with_volumes`. */
+char **schedule_command(const struct schedule_record *schedule);
 /* Returns the scopes that an operator needs for these namespaces. The caller owns the record. */
 struct operator_record *schedule_scopes(char *const *namespaces, bool cluster);
 /* Both return a borrowed run, or NULL. `state` may be NULL. */

@@ -12,6 +12,8 @@
 		FIELD_KEY(type, target.operator_, "operator", CODEC_STRING,           \
 			  .max = TEXT_MAX_OPERATOR)
 
+static const char *const volumes_names[] = { "unset", "none", "guarded", "writable", nullptr };
+
 static const struct codec_field attach_command_fields[] = {
 	TARGET_FIELDS(struct attach_command),
 	FIELD(struct attach_command, command, CODEC_STRV, .flags = CODEC_REQUIRED),
@@ -21,6 +23,9 @@ static const struct codec_field attach_command_fields[] = {
 	FIELD(struct attach_command, input, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, terminal, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, with_entrypoint, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct attach_command, volumes, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = volumes_names,
+	      .note = "of a new container; unset: none for a schedule, and otherwise guarded"),
 	FIELD(struct attach_command, rows, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
 	FIELD(struct attach_command, columns, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
 	FIELD_END,

@@ -36,6 +36,12 @@ struct attach_target {
 	char *instance;
 	char *operator_;
 };
+enum attach_volumes {
+	ATTACH_VOLUMES_UNSET, /* like the next for the run of a schedule, and otherwise guarded */
+	ATTACH_VOLUMES_NONE,
+	ATTACH_VOLUMES_GUARDED, /* those of a running database are read-only */
+	ATTACH_VOLUMES_WRITABLE,
+};
 struct attach_command { /* agentd.exec, agentd.spawn */
 	struct attach_target target;
 	char **command;
@@ -45,6 +51,7 @@ struct attach_command { /* agentd.exec, agentd.spawn */
 	bool input;
 	bool terminal;
 	bool with_entrypoint;
+	enum attach_volumes volumes;
 	int64_t rows, columns;
 };
 struct attach_job { /* agentd.job */

@@ -6,10 +6,14 @@
 
 struct exec_options {
 	struct attach_command request;
-	bool no_terminal;
+	bool no_terminal, no_volumes, write_volumes;
 };
-/* The first row is only for `run`. */
+static constexpr size_t RUN_ROWS = 3; /* the first rows, which `exec` lacks */
 static const struct config_row rows[] = {
+	{ "no-volumes", CONFIG_BOOL, offsetof(struct exec_options, no_volumes), NULL, NULL,
+	  "leave out the volumes of the service", 0, 0 },
+	{ "write-volumes", CONFIG_BOOL, offsetof(struct exec_options, write_volumes), NULL, NULL,
+	  "allow writes to the volumes of a running database", 0, 0 },
 	{ "with-entrypoint", CONFIG_BOOL, offsetof(struct exec_options, request.with_entrypoint),
 	  NULL, NULL, "pass the command to the entry point, as Compose does", 0, 0 },
 	{ "interactive", CONFIG_BOOL, offsetof(struct exec_options, request.input), NULL, NULL,
@@ -30,7 +34,7 @@ static const struct short_option shorts[] = {
 	{ 'i', "interactive" }, { 't', "tty" },	   { 'e', "env" }, { 'u', "user" },
 	{ 'w', "workdir" },	{ 'T', "no-tty" }, { 0, NULL },
 };
-const struct verb_options options_exec = { rows + 1, sizeof(struct exec_options), shorts };
+const struct verb_options options_exec = { rows + RUN_ROWS, sizeof(struct exec_options), shorts };
 const struct verb_options options_run = { rows, sizeof(struct exec_options), shorts };
 
 /* --- standard input */
@@ -105,6 +109,23 @@ static int check(char *const *line, const struct attach_command *command, struct
 	return 0;
 }
 
+/* An older agentd never mounts a volume, so only a schedule needs newer members for --no-volumes.
+ */
+static int choose_volumes(struct ployzctl *ctl, const struct exec_options *options,
+			  struct attach_command *request, struct failure *failure)
+{
+	if (options->no_volumes && options->write_volumes)
+		return failure_set(failure, FAILURE_INVALID, "specify only one of them",
+				   "cannot use option --no-volumes: it conflicts with "
+				   "--write-volumes");
+	if (options->no_volumes)
+		ctl->novelty = nullptr;
+	request->volumes = options->no_volumes	    ? ATTACH_VOLUMES_NONE
+			   : options->write_volumes ? ATTACH_VOLUMES_WRITABLE
+						    : ATTACH_VOLUMES_GUARDED;
+	return 0;
+}
+
 static int attach(struct ployzctl *ctl, struct replica *replica, struct attach_command *command,
 		  struct failure *failure)
 {
@@ -136,6 +157,8 @@ int verb_exec(struct ployzctl *ctl, const struct command *command)
 	if (r == 0)
 		r = choose_input(command, &request, &failure)
 			    ?: check(command->argv, &request, &failure);
+	if (r == 0 && streq(ctl->verb->name, "run"))
+		r = choose_volumes(ctl, command->options, &request, &failure);
 	if (r == 0)
 		r = attach(ctl, &replica, &request, &failure);
 	if (failure_is_set(&failure))

@@ -75,6 +75,9 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 	if (arguments_value(command, "no-tty"))
 		return session_refuse(FAILURE_INVALID, "leave out that option",
 				      "cannot schedule `%s` with -T: %s", row->verb, row->why);
+	if (arguments_value(command, "no-volumes") && arguments_value(command, "write-volumes"))
+		return session_refuse(FAILURE_INVALID, "specify only one of them",
+				      "cannot schedule `run` with --no-volumes and --write-volumes");
 	if (arguments_has(trial->verb, "older-than") && !arguments_value(command, "older-than"))
 		return session_refuse(
 			FAILURE_INVALID,
@@ -285,6 +288,20 @@ static int take_own_scopes(struct ployzctl *ctl, struct schedule_record *schedul
 	return 0;
 }
 
+/* Any member may run the command, and an older one would leave the volumes out. */
+static int choose_volumes(struct ployzctl *ctl, struct schedule_record *schedule)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **older = nullptr;
+
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	older = keyring_older_members(&keyring);
+	schedule->with_volumes = !older;
+	return 0;
+}
+
 int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 			const struct schedulable_names *names)
 {
@@ -308,6 +325,8 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		code = check_target(row, head, *target);
 	if (!code && row->forms & TARGET_COUNT)
 		code = check_counts(ctl, head, names->targets);
+	if (!code && streq(row->verb, "run"))
+		code = choose_volumes(ctl, schedule);
 	if (!code && names->machine)
 		code = check_machine(ctl, names->machine);
 	return code;

@@ -6,11 +6,13 @@
 /* Returns the command as it is typed in a shell. The caller owns the text. */
 static char *command_text(const struct timetable_row *row)
 {
+	_cleanup_(strv_freep) char **command = nullptr;
 	struct strbuf text = STRBUF_INIT;
 
 	if (row->job)
 		return xstrdup("(job)");
-	for (char **word = row->stored->command; *word; word++) {
+	command = schedule_command(row->stored);
+	for (char **word = command; *word; word++) {
 		_cleanup_free_ char *quoted = str_quote(*word);
 
 		strbuf_printf(&text, "%s%s", text.size ? " " : "", quoted);

@@ -6,15 +6,17 @@
 . tests/lib/typing.sh
 
 head -c 3000000 /dev/urandom >"$work/random"
+mkfifo "$work/silent"
 
 streams() { # streams VERB
 	run ployzctl "$1" "$service" -- sh -c 'echo "$SAY $PASSWORD $(cat /run/password)"; echo bad >&2; exit 7'
 	is "$code|$out|$(echo "$err" | tail -n 1)" "7|$machine sesame sesame|bad" "$1: exit code, secrets and separate errors"
 	run ployzctl "$1" -u 12 -w /www -e SAY=own "$service" -- sh -c 'echo "$(id -u) $PWD $SAY [$0] $1"' '' '$(a b)'
 	is "$out" '12 /www own [] $(a b)' "$1: options and arguments" || diag "$err"
-	ployzctl "$1" -i "$service" -- cat <"$work/random" >"$work/echoed" 2>"$work/err"
+	ployzctl "$1" "$service" -- cat <"$work/random" >"$work/echoed" 2>"$work/err"
 	ok "$1: binary input comes back, and ends" cmp "$work/random" "$work/echoed" || diag "$(cat "$work/err")"
 	is "$(yes | ployzctl "$1" -i "$service" -- sh -c 'read -r a; sleep 1; exit 3' 2>/dev/null; echo $?)" 3 "$1: input may stay unread"
+	is "$(timeout 60 ployzctl "$1" "$service" -- sh -c 'exit 4' <>"$work/silent" 2>&1; echo $?)" 4 "$1: a silent pipe delays nothing"
 	run ployzctl "$1" "$service" -- nosuch
 	is "$code|$out" '127|' "$1: a missing command" || diag "$err"
 	like "$err" 'nosuch.*: no such command; ' 'is named'
@@ -135,9 +137,9 @@ for name in docker podman; do
 		streams $verb
 		in_terminal $verb
 	done
-	run ployzctl run "$service" -- sh -c 'for s in docker podman; do wget -qO- http://$s:8080/health.txt; done; ls /data'
+	run ployzctl run "$service" -- sh -c 'for s in docker podman; do wget -qO- http://$s:8080/health.txt; done'
 	is "$(echo "$out" | xargs)" 'well well' 'run: the container reaches the services by name' || diag "$err"
-	like "$err" "volume data-$machine is not mounted" 'and the missing volume is named'
+	is "$(ployzctl run "$service" -- sh -c 'echo kept >/data/ran' 2>&1 && ployzctl exec "$service" -- cat /data/ran)" kept 'and writes to its volume'
 	ok 'no container of run is left' has_no_one_off
 	copies
 	keeps_directories

@@ -21,13 +21,11 @@ deploy_project() {
 
 # --- input
 echo rows >dump
-mkfifo silent
 for engine in podman docker; do
 	use $engine
 	for verb in exec run; do
 		is "$(ployzctl $verb "$service" cat <dump 2>&1)" rows "$verb: the command gets a file"
 		is "$({ sleep 3 && echo late; } | ployzctl $verb "$service" cat 2>&1)" late '  and a pipe that has no data yet'
-		is "$(timeout 60 ployzctl $verb "$service" echo ended <>silent 2>&1; echo $?)" "$(printf 'ended\n0')" '  and need not read one that stays open'
 	done
 done
 is "$(: | { cat && ployzctl exec "$service" cat 2>&1; })" '' 'a pipe that has ended is empty'

@@ -270,7 +270,7 @@ static void test_one_offs(void)
 		if (rows[i].creates) {
 			_cleanup_free_ char *body = id ? json_text(engine_find(id)->body) : nullptr;
 
-			ok(body && !strstr(body, VOLUME), "  without the volume");
+			ok(body && strstr(body, VOLUME), "  with the volume");
 		}
 		one_off_free(one_off);
 		pass(SECOND);

@@ -532,6 +532,19 @@ static void test_backups(const void *)
 	}
 }
 
+static void test_volumes_of_run(const void *with_volumes)
+{
+	_cleanup_free_ char *now = time_format(time_now_usec());
+
+	put(world.intent, SCHEDULE,
+	    "{'name':'prune','id':'s1','times':{%s},'timeout':'1h','creator':'own','at':'%s',"
+	    "'command':['run','shop/web','run'],'namespaces':['shop']%s}",
+	    OFTEN, now, with_volumes ? ",'with_volumes':true" : "");
+	store_pass(SECONDS(300));
+	is(commands(), with_volumes ? "run shop/web run\n" : "run --no-volumes shop/web run\n",
+	   with_volumes ? "a new schedule of `run` has volumes" : "an earlier one has none");
+}
+
 int main(void)
 {
 	puts("# an expired branch is not removed");
@@ -551,6 +564,8 @@ int main(void)
 	for (size_t i = 0; i < ARRAY_SIZE(endings); i++)
 		with_timerd(test_ending, &endings[i]);
 	with_timerd(test_kept_schedule, nullptr);
+	with_timerd(test_volumes_of_run, "yes");
+	with_timerd(test_volumes_of_run, nullptr);
 	with_timerd(test_backups, nullptr);
 	store_reset();
 	return tap_done();
