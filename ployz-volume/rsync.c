@@ -45,7 +45,7 @@ static void run_open(struct run *run)
 	if (run->output < 0 || fcntl(reader, F_SETFL, 0) < 0 || !(run->log = fdopen(reader, "r")))
 		run->error = errno;
 	else
-		setbuf(run->log, NULL); /* so that poll() sees every line */
+		setvbuf(run->log, NULL, _IONBF, 0); /* so that poll() sees every line */
 }
 
 static void run_start(struct run *run, char *const *argv, uint64_t capabilities, int input)

@@ -150,11 +150,11 @@ int location_check_variables(enum location_kind kind, const struct pairs *variab
 
 static void add_escaped(struct strbuf *url, const char *text)
 {
-	for (const unsigned char *at = (const unsigned char *)text; *at; at++)
-		if (isascii(*at) && isalnum(*at))
+	for (const char *at = text; *at; at++)
+		if (isascii(*at) && isalnum((unsigned char)*at))
 			strbuf_add(url, at, 1);
 		else
-			strbuf_printf(url, "%%%02X", *at);
+			strbuf_printf(url, "%%%02X", (unsigned char)*at);
 }
 
 /* Puts the login of a REST server into the URL, because restic reads the login from variables only

@@ -114,7 +114,7 @@ static void runs_with(const char *ns, const char *expected)
 	is(values, expected, name);
 }
 
-static void gets(const char *ns, const char *part)
+static void branch_gets(const char *ns, const char *part)
 {
 	_cleanup_free_ char *values = values_of(ns);
 
@@ -297,7 +297,7 @@ static void rollbacks(void)
 	should("rollback pr --to 2");
 	is_branch_with("pr", OWN("third", "debug"));
 	should("branch pr child --env NAME=other");
-	gets("child", "web URL=pg://third@test.db/other\n");
+	branch_gets("child", "web URL=pg://third@test.db/other\n");
 	cluster_end();
 }
 
@@ -309,8 +309,8 @@ static void rollback_with_both_kinds(void)
 	should("deploy --namespace pr");
 	set_secret("pr/ployz-branch-env", "KEY=second\n");
 	should("rollback pr");
-	gets("pr", "web KEY=readable\n");
-	gets("pr", "web URL=pg://readable@canary.db/shop\n");
+	branch_gets("pr", "web KEY=readable\n");
+	branch_gets("pr", "web URL=pg://readable@canary.db/shop\n");
 	cluster_end();
 }
 
@@ -338,10 +338,11 @@ static void values_after_the_branch(void)
 	set_secret("pr/compose-secret-file", "own-file");
 	should("deploy --namespace pr");
 	should("rollback pr --to 1");
-	gets("pr", "web /run/secrets/file=own-file\nweb /run/secrets/variable=own\nweb KEY=own\n");
+	branch_gets("pr",
+		    "web /run/secrets/file=own-file\nweb /run/secrets/variable=own\nweb KEY=own\n");
 	set_secret("pr/compose-env-web", "{\"URL\":\"whole\"}");
 	should("deploy --namespace pr");
-	gets("pr", "web URL=whole\n");
+	branch_gets("pr", "web URL=whole\n");
 
 	set_secret("pr/ployz-branch-env", "TAG=2\n");
 	refuses("rollback pr --to 1", EXIT_USAGE, "variable TAG: the project also uses it");
@@ -393,7 +394,7 @@ static void unattended_rollback(void)
 	is_int(run_with(roll_back_unattended, "pr"), EXIT_DONE, "an unattended rollback");
 	is_branch_with("pr", OWN("second", "info"));
 	should("branch pr child --env NAME=other");
-	gets("child", "web URL=pg://second@test.db/other\n");
+	branch_gets("child", "web URL=pg://second@test.db/other\n");
 	cluster_end();
 }
 
@@ -410,7 +411,7 @@ static void revision_of_older_version(void)
 	commit(&(struct deploy_request){
 		.deploy = "older", .verb = "deploy", .manifest = release->manifest });
 	should("deploy --namespace pr");
-	gets("pr", "web URL=pg://own@canary.db/shop\n");
+	branch_gets("pr", "web URL=pg://own@canary.db/shop\n");
 	refuses("rollback pr --to 2", EXIT_FAILED, "may have the source's value of KEY");
 	cluster_end();
 }
