@@ -72,7 +72,7 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		rollout_note(r,
 			     "warning: %s leaves the data in its image's VOLUME on machine %s, as "
 			     "volume %s/%s, "
-			     "until `ployzctl volume rm` deletes it",
+			     "until `volume rm` deletes it",
 			     instance, machine, r->ns, listed->image_data.items[i].value);
 }
 

@@ -158,7 +158,7 @@ void service_warn_image_data(const struct service *service, const struct plan_sl
 					    NEXT_NONE,
 					    "service %s, slot %lld, leaves the data in its image's "
 					    "VOLUME %s on machine %s, as volume %s/%s, until "
-					    "`ployzctl volume rm` deletes it",
+					    "`volume rm` deletes it",
 					    row->service, (long long)row->slot, path,
 					    row->from ?: row->machine, plan->ns, data->value));
 		else if (row->update != UPDATE_STOP_FIRST)

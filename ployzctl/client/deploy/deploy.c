@@ -65,27 +65,6 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 				      operation_of(task->verb)->action, plan->ns, first);
 }
 
-void deploy_drop_warnings(struct plan *plan, enum warning_kind kind)
-{
-	_cleanup_(strv_freep) char **texts = steal(plan->warnings), **dropped = NULL;
-	size_t kept = 0;
-
-	for (size_t i = 0; i < plan->n_warning_details; i++) {
-		struct warning *warning = &plan->warning_details[i];
-
-		if (warning_is(warning, kind)) {
-			strv_push(&dropped, warning_text(warning));
-			codec_clear(&warning_schema, warning);
-		} else {
-			plan->warning_details[kept++] = *warning;
-		}
-	}
-	plan->n_warning_details = kept;
-	for (char **text = texts; text && *text; text++)
-		if (!strv_contains(dropped, *text))
-			strv_push(&plan->warnings, xstrdup(*text));
-}
-
 int deploy_task_plan(struct deploy_task *task)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -113,7 +92,7 @@ int deploy_task_plan(struct deploy_task *task)
 	if (!task->plan->head && operation_has(task->verb, TRAIT_REMOVES))
 		return namespace_report(task->plan->ns);
 	if (task->resets_env)
-		deploy_drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
+		mistakes_drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
 	if (task->unnamed)
 		mistakes_check_unnamed(task->plan, task->manifest);
 	if (task->keeps_data)

@@ -363,12 +363,12 @@ void deploy_task_clear(struct deploy_task *task);
 int deploy_task_check_sequence(const struct deploy_task *task, const struct plan *plan);
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
-void deploy_drop_warnings(struct plan *plan, enum warning_kind kind);
 
 /* --- mistakes.c */
 
 /* For a Compose project without `name`: adds a warning if it replaces every committed service. */
 void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest);
+void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind);
 /* Adds a refusal for each warning that the deploy would hide data, or replace another project. */
 void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan);
 /* If a volume has been deleted, names its backup and requires a confirmation. Returns an exit

@@ -27,7 +27,7 @@
 #define LEAVES                                                                                  \
 	"warning: service db, slot 0, leaves the data in its image's VOLUME /v on machine m1, " \
 	"as "                                                                                   \
-	"volume shop/image-1, until `ployzctl volume rm` deletes it\n"
+	"volume shop/image-1, until `volume rm` deletes it\n"
 
 static void write_data(struct world *world)
 {
