@@ -320,6 +320,10 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 			ancestry_add_gap(volume, move->source_epoch, rollout->lease.epoch);
 		if (move->survey.role != ROLE_MOVE)
 			ancestry_set_rewound(volume, move->source_epoch, rollout->lease.epoch);
+		/* A backup of another store has none of the writes before its download. */
+		if (operation_has(rollout->request->verb, TRAIT_FROM_BACKUP) && planned->fill &&
+		    planned->fill->temporary && !planned->fill->epoch)
+			ancestry_add_rewind(volume, 1, move->source_epoch);
 		free(volume->machine);
 		volume->machine = xstrdup(planned->machine);
 		volume->driver = planned->driver;

@@ -272,6 +272,7 @@ static struct risk_volume row_of(const struct planned_failover *failover,
 	if (used) {
 		row.copy = kind_of(used);
 		row.taken = xstrdup(used->taken);
+		row.discarded = used->ancestry == ANCESTRY_LOST;
 	}
 	return row;
 }
@@ -284,16 +285,16 @@ static void warn_of_data(const struct planned_failover *failover, struct risk_lo
 	for (size_t i = 0; i < failover->n_volumes; i++) {
 		const struct lost_volume *volume = &failover->volumes[i];
 		const struct ranked_copy *used = volume->returns ? shown_choice(volume) : NULL;
+		const bool is_old = used && kind_of(used) == RISK_OLD_COPY;
 
 		if (!used)
 			continue;
 		if (used->ancestry == ANCESTRY_LOST)
-			strv_push(
-				&loss->notes,
-				xasprintf(
-					"%s: the copy of volume %s may have writes that a failover "
-					"or restore has discarded",
-					ns, volume->record->name));
+			strv_push(&loss->notes,
+				  xasprintf("%s: the %s of volume %s %s writes that a restore or "
+					    "failover has discarded, and they return with it",
+					    ns, is_old ? "copy" : risk_copy_names[kind_of(used)],
+					    volume->record->name, is_old ? "may have" : "has"));
 		if (previous && previous->choices[previous->at].shared != used->shared)
 			strv_push(&loss->notes,
 				  xasprintf("%s: the copies of volumes %s and %s are of different "

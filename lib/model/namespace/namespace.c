@@ -138,6 +138,8 @@ static const struct codec_field head_volume_fields[] = {
 		   .note = "the epochs from whose snapshots the data does not descend"),
 	FIELD(struct head_volume, rewound, CODEC_POINTER, .schema = &gap_schema,
 	      .note = "the epochs whose writes the last restore or failover has discarded"),
+	FIELD_LIST(struct head_volume, rewinds, n_rewinds, CODEC_LIST, &gap_schema,
+		   .flags = CODEC_OMIT, .note = "further epochs whose writes were discarded"),
 	FIELD(struct head_volume, standbys, CODEC_STRV,
 	      .note = "machines on which a deploy has last seen a standby"),
 	FIELD(struct head_volume, unsaved, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -93,6 +93,8 @@ struct head_volume {
 	/* What the last restore or failover has discarded, or NULL. Unlike `gaps`, it keeps no
 	 * snapshot from being used or replaced. */
 	struct gap *rewound;
+	struct gap *rewinds; /* the same for the earlier ones that it has not undone */
+	size_t n_rewinds;
 	char **standbys; /* the machines on which a deploy has last seen a standby */
 	bool unsaved;	 /* the last manifest that named it had `backup: false` */
 	uint64_t max_pause, pause_budget;   /* as in that manifest */

@@ -62,6 +62,8 @@ static const struct codec_field risk_volume_fields[] = {
 	FIELD(struct risk_volume, taken, CODEC_STRING, .note = "the time of that copy's data"),
 	FIELD(struct risk_volume, refused, CODEC_STRV,
 	      .note = "why each newer copy cannot be used"),
+	FIELD(struct risk_volume, discarded, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the copy has writes that a restore or failover has discarded"),
 	FIELD_END,
 };
 const struct codec_schema risk_volume_schema = SCHEMA(risk_volume);

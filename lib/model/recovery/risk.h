@@ -44,6 +44,7 @@ struct risk_volume {
 	char *to;	     /* the machine that has the volume afterwards, or NULL */
 	char *taken;	     /* the time of the copy's data, RFC 3339; NULL: not known */
 	char **refused;	     /* why each newer copy cannot be used */
+	bool discarded;	     /* the copy has writes that a restore or failover has discarded */
 };
 /* The deploy with which `failover` brings a namespace back. */
 struct risk_deploy {

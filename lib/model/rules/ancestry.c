@@ -52,6 +52,10 @@ const struct gap *ancestry_gap_of(const struct head_volume *record, int64_t firs
 		if (ends_in(gap, first, last) && (!found || gap->after < found->after))
 			found = gap;
 	}
+	for (size_t i = 0; record && i < record->n_rewinds; i++)
+		if (ends_in(&record->rewinds[i], first, last) &&
+		    (!found || record->rewinds[i].after < found->after))
+			found = &record->rewinds[i];
 	return found;
 }
 
@@ -157,17 +161,27 @@ const struct head_volume *ancestry_needs_image(const struct head *head,
 	return NULL;
 }
 
+static void append_gap(struct gap **gaps, size_t *count, int64_t after, int64_t epoch)
+{
+	if (after + 1 >= epoch)
+		return;
+	if (*count >= GAPS_MAX) {
+		(*gaps)[1].after = MIN2((*gaps)[0].after, (*gaps)[1].after);
+		memmove(*gaps, *gaps + 1, --*count * sizeof(**gaps));
+	}
+	*array_add(*gaps, *count) = (struct gap){ after, epoch };
+}
+
 void ancestry_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
 {
 	if (!after)
 		record->n_gaps = 0;
-	if (after + 1 >= epoch)
-		return;
-	if (record->n_gaps >= GAPS_MAX) {
-		record->gaps[1].after = MIN2(record->gaps[0].after, record->gaps[1].after);
-		memmove(record->gaps, record->gaps + 1, --record->n_gaps * sizeof(*record->gaps));
-	}
-	*array_add(record->gaps, record->n_gaps) = (struct gap){ after, epoch };
+	append_gap(&record->gaps, &record->n_gaps, after, epoch);
+}
+
+void ancestry_add_rewind(struct head_volume *record, int64_t after, int64_t epoch)
+{
+	append_gap(&record->rewinds, &record->n_rewinds, after, epoch);
 }
 
 void ancestry_add_ancestor(struct head_volume *record, int64_t epoch)
@@ -187,6 +201,10 @@ void ancestry_add_ancestor(struct head_volume *record, int64_t epoch)
 
 void ancestry_set_rewound(struct head_volume *record, int64_t after, int64_t epoch)
 {
+	if (record->rewound)
+		ancestry_add_rewind(record, record->rewound->after, record->rewound->before);
+	while (record->n_rewinds && record->rewinds[record->n_rewinds - 1].before > after)
+		record->n_rewinds--;
 	free(steal(record->rewound));
 	if (!after)
 		return;

@@ -64,6 +64,8 @@ void ancestry_add_gap(struct head_volume *record, int64_t after, int64_t epoch);
 void ancestry_add_ancestor(struct head_volume *record, int64_t epoch);
 /* Records that the deploy with this epoch discards the writes since epoch `after`; 0: not known. */
 void ancestry_set_rewound(struct head_volume *record, int64_t after, int64_t epoch);
+/* Records that the writes between these epochs are discarded too. */
+void ancestry_add_rewind(struct head_volume *record, int64_t after, int64_t epoch);
 /* Whether the snapshot is a backup that a restore has downloaded. */
 bool ancestry_is_download(const struct capture *capture);
 

@@ -76,6 +76,15 @@ char **consent_missing(const struct risk_loss *loss)
 	return lines;
 }
 
+const char *consent_question(const struct risk_loss *loss)
+{
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (loss->volumes[i].to && loss->volumes[i].discarded)
+			return "Fail over, bring back the discarded writes, and give up the later "
+			       "ones?";
+	return "Fail over, and give up the later writes?";
+}
+
 bool consent_leaves_out(const struct risk_loss *loss)
 {
 	for (size_t i = 0; i < loss->n_services; i++)

@@ -244,8 +244,8 @@ static int execute(struct failover_task *failover)
 	const struct risk_loss *loss = failover->agreed->losses;
 	int code = 0;
 
-	if (!session_confirm(ctl->options.yes || !loss->n_deploys,
-			     "Fail over, and give up the later writes?", "fail over", &code))
+	if (!session_confirm(ctl->options.yes || !loss->n_deploys, consent_question(loss),
+			     "fail over", &code))
 		return code;
 	for (size_t i = 0; i < loss->n_deploys && !is_stopped(ctl); i++) {
 		const int result = bring_back(failover, &loss->deploys[i]);

@@ -21,6 +21,8 @@ bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 /* Returns a line for each service and mounted volume that the lost machines still have. The caller
  * owns the list. */
 char **consent_missing(const struct risk_loss *loss);
+/* Returns the question, which is static. */
+const char *consent_question(const struct risk_loss *loss);
 /* Whether the plan lacks a service or a mounted volume. */
 bool consent_leaves_out(const struct risk_loss *loss);
 /* Adds a line for each migration that the head's failover has not completed. Returns whether there

@@ -27,6 +27,8 @@ static void print_volume(FILE *to, const struct restoration *restoration,
 			      "    its present data is replaced, and stays on machine %s until "
 			      "`volume prune`",
 			      record->machine);
+	if (record && strv_count(record->standbys))
+		terminal_line(to, "    its standbys are refreshed afterwards");
 }
 
 static json_t *plan_json(const struct restoration *restoration, char *const *notes)

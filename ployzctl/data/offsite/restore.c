@@ -4,6 +4,7 @@
 #include "ployzctl/data/offsite/restore.h"
 #include "ployzctl/data/redeploy/branch-values.h"
 #include "ployzctl/data/redeploy/redeploy.h"
+#include "ployzctl/data/volumes/renewal.h"
 
 struct recovering {
 	struct ployzctl *ctl;
@@ -362,6 +363,16 @@ static int import_records(struct recovering *recovering, struct restoration *res
 		       ?: import_secrets(&importing, restoration->ns, restoration->manifest);
 }
 
+static void renew_standbys(struct ployzctl *ctl, const struct restoration *restoration)
+{
+	_cleanup_(strv_freep) char **names = nullptr;
+
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		strv_push(&names, xstrdup(restoration->volumes[i].name));
+	if (names && restoration->done && restoration->head && !ctl->options.dry_run)
+		renewal_run(ctl, restoration->ns, names);
+}
+
 /* The data comes first, so that a damaged backup changes no record. */
 static void restore_namespace(struct recovering *recovering, struct restoration *restoration)
 {
@@ -376,6 +387,7 @@ static void restore_namespace(struct recovering *recovering, struct restoration 
 		restoration_record_end(recovering->ctl, restoration);
 	if (restoration->done)
 		report_restored(recovering->ctl, restoration);
+	renew_standbys(recovering->ctl, restoration);
 }
 
 static void report_detached(const struct restoration *restoration, bool whole)
@@ -467,6 +479,7 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 	if (!code && is_settled(&recovering)) {
 		if (ctl->options.json)
 			report_restored(ctl, recovering.restorations);
+		renew_standbys(ctl, recovering.restorations);
 		return conclude(&recovering);
 	}
 	if (code || ctl->options.dry_run ||

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "ployzctl/data/volumes/renewal.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 #define ARCHIVE_POLL_USEC 100000ull
@@ -278,6 +279,7 @@ static int import_volume(struct ployzctl *ctl, char *ns, char *volume, const cha
 		.ns = ns, .why = ctl->options.why, .plan_seq = -1, .change = &change
 	};
 	const struct member *member;
+	struct submitted submitted;
 	int code = lookup_snapshot(ctl, &inventory);
 
 	if (code)
@@ -286,7 +288,10 @@ static int import_volume(struct ployzctl *ctl, char *ns, char *volume, const cha
 	if (!member || member->life_cycle == MACHINE_REMOVED)
 		return machine_unknown(machine);
 	change.machine = member->id;
-	return archive_send(ctl, &request, pump).code;
+	submitted = archive_send(ctl, &request, pump);
+	if (submitted.succeeded)
+		renewal_run(ctl, ns, volumes);
+	return submitted.code;
 }
 
 static int open_input(const char *file, struct pump *pump)

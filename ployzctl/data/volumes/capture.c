@@ -39,7 +39,7 @@ static int refuse_without_volume(const char *ns)
 }
 
 /* leased compares a volume with its standbys, but does not know the backups. */
-static int check_backups(struct ployzctl *ctl, const char *ns, char *const *volumes)
+int capture_check_backups(struct ployzctl *ctl, const char *ns, char *const *volumes)
 {
 	_cleanup_(offsite_state_freep) struct offsite_state *offsite = NULL;
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
@@ -88,7 +88,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 	}
 	if (wanted.machine) {
 		wanted.yields = ctl->schedule;
-		code = check_backups(ctl, ns, wanted.volumes);
+		code = capture_check_backups(ctl, ns, wanted.volumes);
 	}
 	return code ?: submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, replan).code;
 }

@@ -1,6 +1,7 @@
 /* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
  * say what will be lost, and deploy with their data. */
 #include "lib/model/rules/copy-ranking.h"
+#include "ployzctl/data/volumes/renewal.h"
 #include "ployzctl/data/volumes/snapshot-choice.h"
 #include "ployzctl/data/volumes/volumes.h"
 
@@ -12,6 +13,7 @@ struct restore {
 	int64_t generation;   /* of the snapshot that the operator has chosen; 0: none */
 	const char *accepted; /* the value of --accept-loss, or NULL */
 	struct loss loss;
+	char **replaced; /* the volumes whose standbys are refreshed afterwards */
 };
 
 static void restore_clear(struct restore *restore)
@@ -19,6 +21,7 @@ static void restore_clear(struct restore *restore)
 	filling_clear(&restore->filling);
 	inventory_clear(&restore->inventory);
 	strv_free(restore->losses);
+	strv_free(restore->replaced);
 	strbuf_clear(&restore->loss.copies);
 	free(restore->what);
 }
@@ -44,6 +47,7 @@ static void add_loss(struct restore *restore, const struct inventory_item *snaps
 		inventory_record(&restore->inventory, snapshot->volume);
 	const struct capture *capture = snapshot->copy->capture;
 	const uint64_t now_usec = time_now_usec();
+	const int64_t epoch = ancestry_epoch(snapshot->copy);
 	_cleanup_free_ char *age = age_of(capture->taken, now_usec);
 	char *newer =
 		advice_newer(&restore->inventory, snapshot->ns, snapshot->volume, snapshot->copy);
@@ -55,6 +59,12 @@ static void add_loss(struct restore *restore, const struct inventory_item *snaps
 		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
 						      capture->name, snapshot->ns, snapshot->volume,
 						      ancestry_text(inventory_ancestry(snapshot))));
+	else if (record && snapshot->state == ITEM_STANDBY &&
+		 ancestry_gap_of(record->record, epoch, epoch))
+		strv_push(&restore->losses,
+			  xasprintf("warning: the standby of volume %s/%s has writes that a "
+				    "restore has discarded, and they return with it",
+				    snapshot->ns, snapshot->volume));
 	strv_push(
 		&restore->losses,
 		xasprintf("volume %s/%s returns to its data of %s (%s old, %s) and loses all later "
@@ -94,6 +104,12 @@ static int add_at_home(struct restore *restore, const struct inventory_item *sna
 	if (machine) {
 		add_loss(restore, snapshot);
 		filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
+		strv_push(&restore->replaced, xstrdup(snapshot->volume));
+		if (record && strv_count(record->record->standbys) &&
+		    snapshot->state != ITEM_STANDBY)
+			strv_push(&restore->losses,
+				  xasprintf("the standbys of volume %s/%s are refreshed afterwards",
+					    snapshot->ns, snapshot->volume));
 		return 0;
 	}
 	hint = advice_offer(&restore->inventory, record, NULL);
@@ -198,7 +214,11 @@ static int finish(struct restore *restore, const char *question)
 	if (options->dry_run ||
 	    !session_confirm(options->yes || restore->accepted, question, restore->what, &code))
 		return code;
-	return deploy_task_submit(&restore->filling.task);
+	code = deploy_task_submit(&restore->filling.task);
+	if (restore->filling.task.committed && restore->replaced)
+		renewal_run(restore->filling.task.ctl, restore->filling.task.manifest->ns,
+			    restore->replaced);
+	return code;
 }
 
 /* A machine that does not answer may have what was not found. */

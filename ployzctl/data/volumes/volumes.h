@@ -34,6 +34,8 @@ int verb_volume_accept(struct ployzctl *ctl, const struct command *command);
 
 /* --- capture.c */
 
+/* Refuses a standby of a volume that lacks the writes of its backup. */
+int capture_check_backups(struct ployzctl *ctl, const char *ns, char *const *volumes);
 /* Takes the snapshots; without `volumes`, of all volumes that can have one. See struct
  * follow_options for `replan`. */
 int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,

@@ -243,15 +243,17 @@ sub change {
 	my $options = ref $_[0] ? shift : {};
 	my $command = Command->ployzctl($options, @_)->agree->count;
 	violation 'command-fails', "`$command->{text}` ends with $command->{code}, although nothing prevents it" if !$command->is_done;
+	return $command;
 }
 
 # Runs a command that leaves a copy of each volume, by default on the volume's machine.
 sub copy_by {
 	my ($copy, $volumes, @words) = @_;
 	my $began = time;
-	change @words;
+	my $command = change @words;
 	push @{ $_->{copies} }, { machine => $_->{machine}, %$copy, records => [ @{ $_->{records} } ], began => $began, ended => time }
 		for @$volumes;
+	return $command;
 }
 
 sub newest {
@@ -338,8 +340,17 @@ sub restore {
 	}
 	return $self->snapshot if !@choices;
 	my ($kind, $volumes, @words) = pick_list @choices;
-	copy_by { kind => 'old-copy' }, $volumes, @words, '--yes';
+	my $began = time;
+	my $command = copy_by { kind => 'old-copy' }, $volumes, @words, '--yes';
 	$_->{records} = [ @{ newest($_, $kind)->{records} } ] for @$volumes;
+	my $output = $command->output =~ s/\s+/ /gr;
+	while ($output =~ /refreshes the standby of volumes? (.*?) on machine (m\d)/g) {
+		my ($names, $machine) = ($1, $2);
+		next if $output =~ /cannot refresh the standby of volumes? \Q$names\E on machine $machine/;
+		push @{ $_->{copies} },
+			{ kind => 'standby', machine => $machine, records => [ @{ $_->{records} } ], began => $began, ended => time }
+			for grep { $names =~ /\b$_->{name}\b/ } @{ $self->{volumes} };
+	}
 }
 
 # The new deploy could place `cache` on another machine than the victim.

@@ -137,14 +137,32 @@ sub failover_machine {
 		map { Model::exactly(records_in $_) } @old;
 }
 
+# A restore ends with the refreshes that it announces. A standby of an interrupted one may be incomplete.
+sub renews {
+	my ($op) = @_;
+	my $space = $op->{space};
+	push @{ $op->{on_finish} }, sub {
+		my $output = $op->{command}->output;
+		for my $machine ($output =~ /refreshes\s+the\s+standby\s+of\s+volume\s+data\s+on\s+machine\s+(m\d)/g) {
+			push @{ $space->{captures} }, {
+				name => 'standby', machine => $machine, copies => [ grep { m{^$machine/} } new_copies $op ],
+				contents => [ map { Model::capture($_, $op->{confirmed}, now) } @{ $space->{contents} } ],
+				is_certain => $op->{code} == 0 && $output !~ /cannot refresh/,
+			};
+		}
+	};
+}
+
 sub restore {
 	my ($op, undef, $name) = @_;
 	replaces $op, $op->{space}, $op->{space}->newest($name);
+	renews $op;
 }
 
 sub rollback {
 	my ($op) = @_;
 	replaces $op, $op->{space}, @{ $op->{space}{before_deploy} } if grep { $_ eq '--with-data' } @{ $op->{words} };
+	renews $op;
 }
 
 sub adopt {
@@ -189,6 +207,7 @@ sub offsite_restore {
 	my ($op) = @_;
 	my $space = $op->{space};
 	replaces $op, $space, @{ $space->{backups} };
+	renews $op;
 }
 
 sub prune {
@@ -263,7 +282,7 @@ my %EFFECTS = (
 	'rollback' => \&rollback,
 	'volume adopt' => \&adopt,
 	'volume export' => \&export,
-	'volume import' => sub { replaces $_[0], $_[0]{space}, @{ $_[0]{archive} } },
+	'volume import' => sub { replaces $_[0], $_[0]{space}, @{ $_[0]{archive} }; renews $_[0] },
 	'volume prune' => \&prune,
 	'volume restore' => \&restore,
 	'volume rm' => \&remove_volume,

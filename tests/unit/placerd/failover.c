@@ -231,8 +231,19 @@ static const struct failover_row text_rows[] = {
 	{ "or for a service without a volume", THREE, WEB(BIND("/srv", ",'readonly':true")),
 	  "web.0@m1=ready", "", "", "web: " FORBIDDEN },
 	{ "discarded writes are announced", DB_LOST, "standby:data:m3:8", "gap=7:10",
-	  "data of second 8; shop: the copy of volume data may have writes that a failover or "
-	  "restore has discarded" },
+	  "data of second 8; shop: the standby of volume data has writes that a restore or "
+	  "failover has discarded, and they return with it; data is discarded" },
+	{ "also those of a restore", DB_LOST, "standby:data:m3:8", "restore=7:10",
+	  "data of second 8; shop: the standby of volume data has writes that a restore or "
+	  "failover has discarded, and they return with it; data is discarded" },
+	{ "which a second restore does not hide", DB_LOST, "standby:data:m3:8",
+	  "restore=7:10 restore=11:13",
+	  "data of second 8; shop: the standby of volume data has writes that a restore or "
+	  "failover has discarded, and they return with it; data is discarded" },
+	{ "but may undo", DB_LOST, "standby:data:m3:8", "restore=7:10 restore=9:13",
+	  "data of second 8" },
+	{ "a refreshed standby has none", DB_LOST, "standby:data:m3:11",
+	  "restore=7:10 restore=12:14", "data of second 11" },
 	{ "so are copies of different instants", THREE, DB_LOGS(""), "db.0@m1=ready",
 	  STANDBY " standby:logs:m2:8", "",
 	  "data of second 7; logs of second 8; shop: the copies of volumes data and logs are of "
@@ -336,6 +347,10 @@ static void edit(struct loss_case *c, const struct failover_row *row, const char
 
 		for (size_t i = 0; i < head->n_volumes; i++)
 			ancestry_add_gap(&head->volumes[i], after, strtol(rest + 1, NULL, 10));
+	} else if (streq(key, "restore")) { /* likewise */
+		const int64_t after = strtol(value, &rest, 10);
+
+		ancestry_set_rewound(head->volumes, after, strtol(rest + 1, nullptr, 10));
 	} else if (streq(key, "hash")) { /* of the manifest in the backup */
 		free(request->offsite->saved->hash);
 		request->offsite->saved->hash = xstrdup(value);
@@ -433,6 +448,9 @@ static char *remarks_text(const struct risk_loss *loss)
 		strv_push(&lines, xasprintf("unused %s %s", loss->unused[i].volume,
 					    risk_copy_names[loss->unused[i].copy]));
 	push_all(&lines, "", loss->notes);
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (loss->volumes[i].discarded)
+			strv_push(&lines, xasprintf("%s is discarded", loss->volumes[i].volume));
 	push_all(&lines, "no copy: ", loss->uncopied);
 	return strv_join(lines, "; ");
 }

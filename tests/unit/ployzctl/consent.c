@@ -155,11 +155,29 @@ static void decide_omission(const struct words *options, _unused_ const char *co
 	put(result, consent_leaves_out(&loss) ? "partial" : "whole");
 }
 
+static const struct row question_rows[] = {
+	{ "the question names the later writes", { "" }, "later" },
+	{ "and the discarded ones that return", { "discarded" }, "discarded later" },
+	{ "not those of a volume that stays away", { "discarded left-out" }, "later" },
+};
+
+static void decide_question(const struct words *options, const char *const *input,
+			    struct strbuf *result)
+{
+	struct proposal proposal;
+	const struct risk_loss *loss = propose(&proposal, input[0]);
+
+	proposal.volumes[0].discarded = word(options, "discarded");
+	put(result, strstr(consent_question(loss), "discarded") ? "discarded" : nullptr);
+	put(result, strstr(consent_question(loss), "later") ? "later" : nullptr);
+}
+
 int main(void)
 {
 	ROWS_CHECK(plan_rows, decide_plan);
 	ROWS_CHECK(backup_rows, decide_backup);
 	ROWS_CHECK(missing_rows, decide_missing);
 	ROWS_CHECK(omission_rows, decide_omission);
+	ROWS_CHECK(question_rows, decide_question);
 	return tap_done();
 }
