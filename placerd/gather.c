@@ -83,6 +83,7 @@ static void answer(struct gathering *g)
 		.fills = g->request->fills,
 		.n_fills = g->request->n_fills,
 		.offsite = backups ? backups->offsite : NULL,
+		.is_protected = s->is_protected,
 	};
 	input.offsite_unknown = backups && !backups->offsite;
 	plan = plan_make(&input);

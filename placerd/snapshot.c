@@ -1,10 +1,11 @@
-/* Snapshot: reads heads, members, regions, claims, backups and one namespace's policy from the
- * store's leader. */
+/* Snapshot: reads heads, members, regions, claims, backups, schedules and one namespace's policy
+ * from the store's leader. */
 #include "placerd/placerd.h"
 
 #include "lib/model/gateway/pause.h"
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/cluster/rehearsal-name.h"
+#include "lib/model/rules/spare.h"
 
 struct snapshot_reading {
 	char *ns;      /* the planned namespace; NULL: all */
@@ -91,6 +92,7 @@ static void forget_undelivered(struct snapshot *s)
 	for (struct map_item *i = NULL; (i = map_next(&s->stamps, i));) {
 		struct stamp *stamp = i->value;
 
+		s->is_protected |= stamp->delivered && stamp->protects;
 		if (stamp->delivered)
 			stamp->delivered = false;
 		else
@@ -252,6 +254,16 @@ static void check_complete(struct snapshot *s)
 		deferred_schedule(s->reading->completion);
 }
 
+static bool protects(const struct stream_entry *entry)
+{
+	_cleanup_(schedule_record_freep) struct schedule_record *schedule = nullptr;
+
+	if (subject_match(SUBJECT_SCHEDULE, entry->subject, nullptr, nullptr))
+		codec_parse(&schedule_record_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&schedule, nullptr);
+	return spare_is_protected_by(schedule);
+}
+
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct snapshot *s = userdata;
@@ -266,7 +278,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		view_take(&s->view, entry->subject, entry->sequence, entry->data, entry->size);
 		stamp = xmalloc(sizeof(*stamp));
 		*stamp = (struct stamp){ .sequence = entry->sequence,
-					 .time_usec = entry->time_usec };
+					 .time_usec = entry->time_usec,
+					 .protects = protects(entry) };
 		map_put(&s->stamps, entry->subject, stamp);
 		if (subject_match(SUBJECT_OFFSITE_SAVED, entry->subject, NULL, NULL))
 			codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
@@ -357,6 +370,7 @@ static char **filters_of(const struct snapshot_scope *scope)
 
 		strv_push(&filters, subject_make(SUBJECT_POLICY, owner, NULL));
 		strv_push(&filters, subject_make(SUBJECT_PAUSE, scope->ns, NULL));
+		strv_push(&filters, subject_filter(SUBJECT_SCHEDULE));
 	} else {
 		strv_push(&filters, subject_filter(SUBJECT_POLICY));
 	}

@@ -18,6 +18,7 @@ struct stamp {
 	struct manifest *manifest; /* for a head: the committed manifest, if it has been read */
 	bool has_split_hash; /* the head's hash is the `split_hash` of that manifest's release */
 	struct offsite_state *offsite; /* for the entry of the backups, if it can be decoded */
+	bool protects; /* for a schedule: as from spare_is_protected_by() */
 };
 struct namespace_entry {
 	const struct head *head; /* borrowed from the view */
@@ -50,6 +51,7 @@ struct snapshot {
 	struct map policies;	   /* planned namespace → its struct policy, borrowed */
 	struct warning **warnings; /* about entries that cannot be decoded, and paused routes */
 	size_t n_warnings;
+	bool is_protected; /* known only if a namespace is planned */
 };
 /* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
  * leader's entries and the namespace's last entry is at sequence `head` or later. */

@@ -120,18 +120,24 @@ static void add_login(const struct rollout *r, const struct candidate *c, struct
 	prepare->login_ns = secret->ns;
 }
 
-static const char *pull_hint(const struct rollout *r, const struct candidate *c)
+/* The caller owns the result. A registry refuses an expired login also for a public image. */
+static char *pull_hint(const struct rollout *r, const struct candidate *c)
 {
 	const struct secret *secret = logins_get(r, c->service);
+	_cleanup_free_ char *login =
+		secret ? xasprintf("%s/%s", secret->ns, registry_host(secret->name)) : nullptr;
 
 	if (!secret)
-		return "check the image name and that machine's access to the registry; for a "
-		       "private image, run `ployzctl registry login NS/HOST`";
+		return xstrdup("check the image name and that machine's access to the registry; "
+			       "for a private image, run `ployzctl registry login NS/HOST`");
 	if (!secret_recipient(secret_version(secret, 0), c->slot->machine))
-		return "run `ployzctl registry login NS/HOST` again to seal the credentials to "
-		       "that machine";
-	return "check the image name, the credentials (`ployzctl registry ls`) and that machine's "
-	       "access to the registry";
+		return xasprintf("run `ployzctl registry login %s` again to seal the credentials "
+				 "to that machine",
+				 login);
+	return xasprintf("if the stored login %s has expired, run `ployzctl registry login %s`, or "
+			 "for a public image `ployzctl registry logout %s`; otherwise check the "
+			 "image name and that machine's access to the registry",
+			 login, login, login);
 }
 
 /* A name that is resolved again keeps the committed id if it still means that image. */
@@ -302,9 +308,10 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 {
 	const struct agent_prepared *prepared = c->rpc.answer;
 	const char *pinned = pin_of(c);
+	_cleanup_free_ char *hint = prepared->state == PREPARED_FAILED ? pull_hint(r, c) : nullptr;
 
 	if (prepared->state == PREPARED_FAILED)
-		return rollout_fail_reason(r, prepared->hint, pull_hint(r, c),
+		return rollout_fail_reason(r, prepared->hint, hint,
 					   "cannot start service %s on machine %s: %s",
 					   c->service->name, c->slot->machine,
 					   prepared->reason ? prepared->reason

@@ -95,6 +95,25 @@ static bool supply(struct rollout *r, struct participant *p, const struct head_s
 
 /* --- spares */
 
+/* The plan cannot describe an image that the deploy has pulled, so its candidate does. */
+static void ask_spare(struct rollout *r, struct participant *p, const struct plan_image *spare)
+{
+	struct plan_image image = *spare;
+	char *name = spare->source ? spare->source->image : nullptr;
+
+	for (size_t i = 0; !spare->source && i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (!c->service || !c->digest || !streq(c->service->name, spare->service) ||
+		    !streq(c->slot->machine, spare->machine))
+			continue;
+		image.digest = c->digest;
+		image.source = c->seen;
+		name = c->service->image;
+	}
+	ask(r, p, &image, name, CLAIM_SPARE);
+}
+
 /* Returns false while the rollout waits for the copy. */
 static bool poll_spare(struct rollout *r, struct participant *p, const struct plan_image *spare)
 {
@@ -112,7 +131,7 @@ static bool poll_spare(struct rollout *r, struct participant *p, const struct pl
 			"has a note until it has that spare copy",
 			p->machine, spare->service);
 	} else {
-		ask(r, p, spare, spare->source ? spare->source->image : NULL, CLAIM_SPARE);
+		ask_spare(r, p, spare);
 		return false;
 	}
 	rpc_clear(&p->rpc);

@@ -49,6 +49,7 @@ struct plan_input {
 	size_t n_fills;
 	const struct offsite_state *offsite; /* this field and the next: see struct copy_search */
 	bool offsite_unknown, for_good;	     /* the second as in struct plan_request */
+	bool is_protected;		     /* as in spare_is_needed() */
 	const struct assumptions *assumed;   /* may be NULL; the caller applies its policy */
 	char *const *pull; /* the last three fields are those of struct plan_request */
 	const struct failover_terms *failover;

@@ -1,4 +1,4 @@
-/* Spares (pure): plans the copies that put each image without a registry on two machines. */
+/* Spares (pure): plans the copies that put an image on two machines. */
 #include "placerd/planner/planner.h"
 #include "lib/model/rules/room.h"
 
@@ -25,6 +25,12 @@ static void locations_clear(struct locations *locations)
 	free(locations->items);
 }
 
+/* Returns the image's id, or its name if only the deploy's pull will show the id. */
+static const char *key_of(const struct placing *placing)
+{
+	return placing->digest ?: placing->service->image;
+}
+
 /* Adds the machines to which the plan already brings the image, also for other services. */
 static void find_receivers(const struct placing *placing, struct map *machines)
 {
@@ -35,18 +41,21 @@ static void find_receivers(const struct placing *placing, struct map *machines)
 		const struct plan_slot *slot = &plan->slots[i];
 
 		if ((slot->action == SLOT_START || slot->action == SLOT_REPLACE) &&
-		    streq(plan_placing(planning, slot->service)->digest, placing->digest))
+		    streq(key_of(plan_placing(planning, slot->service)), key_of(placing)))
 			map_put(machines, slot->machine, plan);
 	}
 	for (size_t i = 0; i < plan->n_spares; i++)
-		if (streq(plan->spares[i].digest, placing->digest))
+		if (streq(plan->spares[i].digest, key_of(placing)))
 			map_put(machines, plan->spares[i].targets[0], plan);
 }
 
-/* The archive and the unpacked layers exist at the same time. */
+/* The archive and the unpacked layers exist at the same time. agentd checks the room for an image
+ * that no machine has yet. */
 static bool can_take(const struct placing *placing, const struct host *host)
 {
-	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
+	static const struct image_seen unknown;
+	const struct image_seen *seen =
+		build_on(placing, &placing->build, placing->source) ?: &unknown;
 	const struct probe *probe = host->view->probe;
 	const uint64_t reserve = (uint64_t)room_reserve(CLAIM_SPARE, (int64_t)probe->disk);
 	const uint64_t room = probe->disk_free - MIN2(probe->disk_free, reserve);
@@ -144,6 +153,7 @@ static void add_copies(const struct placing *placing)
 		struct plan_image *row = array_add(plan->spares, plan->n_spares);
 
 		*row = image_row(placing, placing->source->view->member->id);
+		row->digest = row->digest ?: xstrdup(key_of(placing));
 		sort_targets(placing, &locations);
 		for (size_t i = 0; i < limit && !locations.items[i].holds; i++)
 			strv_push(&row->targets,
@@ -152,13 +162,32 @@ static void add_copies(const struct placing *placing)
 	}
 }
 
-static void plan_copies(const struct placing *placing)
+/* Returns a machine that will pull the service's image, or NULL. */
+static const struct host *first_puller(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+
+		if ((slot->action == SLOT_START || slot->action == SLOT_REPLACE) &&
+		    streq(slot->service, placing->service->name))
+			return host_find(placing->planning, slot->machine);
+	}
+	return nullptr;
+}
+
+static void plan_copies(struct placing *placing)
 {
 	const bool committed = placing->head && streq(placing->digest, placing->head->digest);
+	const bool is_protected = placing->planning->input->is_protected;
 
-	if (placing->source &&
+	if (!placing->source && is_protected)
+		placing->source = first_puller(placing);
+	if (placing->source && placing->source->view->probe &&
 	    spare_is_needed(placing->service,
-			    committed ? placing->head->reference : placing->reference))
+			    committed ? placing->head->reference : placing->reference,
+			    is_protected))
 		add_copies(placing);
 }
 

@@ -114,6 +114,22 @@ static void add_uncopied(const struct comparison *c, const struct namespace_view
 					   view->head->ns, name));
 }
 
+/* No plan shows that the registry will accept the login. The planner itself refuses an image that
+ * cannot be pulled. */
+static bool needs_registry(const struct scenario *after, const struct namespace_view *view,
+			   const struct head_service *service)
+{
+	const struct offsite_saved *saved =
+		offsite_saved_of(after->input->request->offsite, view->head->ns);
+	const struct service *spec =
+		view->manifest ? manifest_service(view->manifest, service->name) : nullptr;
+
+	return spec && spec->pull != PULL_NEVER && service->reference &&
+	       scenario_answering(after) && !scenario_ready(after, service) &&
+	       !scenario_image(after, nullptr, service->digest) &&
+	       !(saved && strv_contains(saved->images, service->digest));
+}
+
 static void add_service(const struct comparison *c, const struct namespace_view *view,
 			const struct head_service *service)
 {
@@ -135,6 +151,8 @@ static void add_service(const struct comparison *c, const struct namespace_view 
 	for (size_t i = 0; i < service->n_slots; i++)
 		if (strv_contains(c->after.lost, service->slots[i].machine))
 			add_uncopied(c, view, service->name, &service->slots[i]);
+	if (is_hit(&c->after, service) && needs_registry(&c->after, view, service))
+		strv_push(&c->loss->pulled, xasprintf("%s/%s", head->ns, service->name));
 }
 
 /* --- what returns */
@@ -299,7 +317,7 @@ static bool is_complete(const struct risk_loss *loss)
 	for (size_t i = 0; i < loss->n_volumes; i++)
 		if (loss->volumes[i].copy == RISK_NO_COPY)
 			return false;
-	return !loss->uncopied;
+	return !loss->uncopied && !loss->pulled;
 }
 
 /* Drops the services that keep running and recover in full, so that an answer for 200 machines fits

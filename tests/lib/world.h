@@ -41,7 +41,7 @@ struct world {
 	struct pairs pins, references;
 	char **volumes; /* of the planned namespace's head, from the text */
 	struct policy *policy;
-	bool missing;
+	bool missing, is_protected;
 	bool focused; /* the probes have only the ids of other namespaces' instances */
 };
 
@@ -370,6 +370,7 @@ static struct plan_input input_of(struct world *world, const struct manifest *ma
 		.sequence = world->head ? 41 : 0,
 		.before = world->missing ? NULL : world->before,
 		.policy = world->policy,
+		.is_protected = world->is_protected,
 		.others = world->others,
 		.n_others = world->n_others,
 		.machines = world->views,

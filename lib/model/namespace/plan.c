@@ -162,7 +162,8 @@ const struct codec_schema plan_slot_schema = {
 
 static const struct codec_field plan_image_fields[] = {
 	FIELD(struct plan_image, service, CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct plan_image, digest, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "image id"),
+	FIELD(struct plan_image, digest, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "image id; the name for a spare whose image the deploy pulls first"),
 	FIELD(struct plan_image, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct plan_image, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "machine that has the image"),

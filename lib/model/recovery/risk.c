@@ -96,6 +96,8 @@ static const struct codec_field risk_loss_fields[] = {
 	      .note = "what else the failover changes or risks"),
 	FIELD(struct risk_loss, uncopied, CODEC_STRV,
 	      .note = "what else exists only on these machines"),
+	FIELD(struct risk_loss, pulled, CODEC_STRV, .flags = CODEC_OMIT,
+	      .note = "NAMESPACE/SERVICE of those whose image only a registry would have"),
 	FIELD(struct risk_loss, commands, CODEC_STRV, .note = "of the recovery, in their order"),
 	FIELD(struct risk_loss, complete, CODEC_BOOL,
 	      .note = "the commands bring every service and its volumes back"),

@@ -69,6 +69,7 @@ struct risk_loss {
 	size_t n_deploys;
 	char **notes;	 /* what else the failover changes or risks */
 	char **uncopied; /* what else exists only on these machines */
+	char **pulled;	 /* NAMESPACE/SERVICE of those whose image only a registry would have */
 	char **commands; /* in their order; each begins with `ployzctl` */
 	bool complete;	 /* the commands bring every service and its volumes back */
 };

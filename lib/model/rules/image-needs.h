@@ -27,12 +27,15 @@ bool image_has_only_names(const struct stored_image *image, char *const *names);
 /* Whether nothing is left of the namespace, also on silent machines, so that it needs no image. */
 bool namespace_is_removed(const struct head *head, const struct cluster_copies *copies);
 
+/* Whether a revision with this verb counts among the last ones, whose images are kept. */
+bool image_revision_counts(const char *verb);
+
 /* Goes through the revisions of a namespace, newest first. */
 struct need_walk {
 	const struct head *head;
 	struct walked_revision {
 		int64_t revision, release;
-		bool counts; /* for `rollback` */
+		bool counts; /* as from image_revision_counts() */
 	} *rows;
 	size_t n_rows, at;
 	int64_t left;	 /* revisions that are still needed for rollbacks */

@@ -101,6 +101,7 @@ static void print_all_costs(const struct protect_state *state, const struct sche
 		terminal_line(stderr,
 			      "  a replica on a machine that is only cut off then runs twice; "
 			      "`update: stop-first` prevents that for a service");
+		terminal_line(stderr, "  each running image takes disk space on a second machine");
 	}
 	if (choice->standby_usec)
 		print_costs(state, choice->standby_usec);

@@ -285,6 +285,8 @@ static int take_own_scopes(struct ployzctl *ctl, struct schedule_record *schedul
 	strv_push(&schedule->namespaces, xstrdup(EVERY_NAMESPACE));
 	if (own && own->system)
 		strv_push(&schedule->namespaces, xstrdup(SYSTEM_NAMESPACE));
+	/* Without this scope, `heal` makes no spare copies of images. */
+	schedule->cluster = own && own->cluster && streq(schedule->command[0], "heal");
 	return 0;
 }
 

@@ -3,6 +3,7 @@
 #include "ployzctl/client/deploy/spares.h"
 
 #include "lib/model/rules/spare.h"
+#include "lib/store/timetable.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/core/screen.h"
 
@@ -15,6 +16,7 @@ struct survey {
 	struct answers lists; /* their images */
 	struct answers plans;
 	char **namespaces; /* of each of the plans */
+	bool is_protected;
 };
 
 static void survey_clear(struct survey *survey)
@@ -73,7 +75,8 @@ static bool may_lack_copy(const struct survey *survey, const struct head_service
 	const struct placement *placement = &spec->placement;
 	size_t holders = 0;
 
-	if (!spare_is_needed(spec, service->reference) || runs_on_several(survey, service))
+	if (!spare_is_needed(spec, service->reference, survey->is_protected) ||
+	    runs_on_several(survey, service))
 		return false;
 	/* Such a service needs its copies on eligible machines. */
 	if (spec->pull == PULL_NEVER &&
@@ -124,6 +127,21 @@ static bool has_spares(const struct workload *workload)
 	return workload->n_responses >= SPARE_HOLDERS && !workload->snapshot->mirror;
 }
 
+/* Returns true if that is not known, because placerd then decides. */
+static bool may_be_protected(const struct workload *workload)
+{
+	_cleanup_(timetable_clear) struct timetable own = { .rows = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct timetable *timetable = workload->timetable ?: &own;
+
+	if (!workload->timetable && schedules_read_commands(workload->ctl, &own, &failure) < 0)
+		return true;
+	for (struct map_item *i = nullptr; (i = map_next(&timetable->rows, i));)
+		if (spare_is_protected_by(timetable_schedule(i->value)))
+			return true;
+	return false;
+}
+
 /* Returns 0 or -EINTR. */
 static int survey_take(struct survey *survey)
 {
@@ -131,6 +149,7 @@ static int survey_take(struct survey *survey)
 
 	if (!has_spares(workload))
 		return 0;
+	survey->is_protected = may_be_protected(workload);
 	survey->machines = machines_in_service(workload);
 	for (size_t i = 0; survey->machines && i < workload->snapshot->n_heads; i++) {
 		const struct head *head = workload->snapshot->heads[i].head;
@@ -185,8 +204,8 @@ int spares_note(const struct workload *workload, struct problem_list *notes)
 				notes, PROBLEM_IMAGE_SINGLE_COPY,
 				OBJECT_OF(plan->ns, plan->spares[j].service),
 				next_step_new("run `ployzctl heal` to copy it"),
-				"the image of service %s/%s on machine %s cannot be pulled, and "
-				"has no second copy that the service could use",
+				"the image of service %s/%s on machine %s has no second copy "
+				"that the service could use",
 				plan->ns, plan->spares[j].service, plan->spares[j].machine);
 	}
 	return 0;

@@ -1,5 +1,5 @@
-/* Finds and makes the missing second copies of the images that no registry has. placerd decides
- * which are missing, as it does for a deploy. */
+/* Finds and makes the missing second copies of images. placerd decides which are missing,
+ * as it does for a deploy. */
 #ifndef PLOYZ_PLOYZCTL_SPARES_H
 #define PLOYZ_PLOYZCTL_SPARES_H
 

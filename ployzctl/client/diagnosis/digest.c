@@ -135,8 +135,8 @@ static const struct plural {
 	  "have neither a standby nor an off-site backup" },
 	{ PROBLEM_DEPLOY_LEFTOVERS, " has a pending clean-up", "deploys",
 	  "have a pending clean-up" },
-	{ PROBLEM_IMAGE_SINGLE_COPY, " cannot be pulled", "the images of services",
-	  "cannot be pulled, and have no second copy" },
+	{ PROBLEM_IMAGE_SINGLE_COPY, " has no second copy", "the images of services",
+	  "have no second copy" },
 };
 
 static const struct plural *plural_of(const struct digest_source *source)

@@ -213,6 +213,14 @@ static void print_data(const struct risk_view *view, const struct risk_loss *los
 	}
 	for (char **what = loss->uncopied; what && *what; what++)
 		terminal_line(to, LINE "%s", "no copy", *what);
+	for (char **service = loss->pulled; service && *service; service++)
+		terminal_line(to, LINE "the image of service %s", "no copy", *service);
+	if (loss->pulled)
+		terminal_line(to, LINE "a recovery must pull it, which an expired login prevents%s",
+			      "",
+			      fails_over ? ""
+					 : "; after `ployzctl protect`, `ployzctl heal` copies it "
+					   "to a machine with room");
 	for (char **note = loss->notes; note && *note; note++)
 		terminal_line(to, LINE "%s", "note", *note);
 	for (size_t i = 0; i < loss->n_unused; i++) {
@@ -309,7 +317,9 @@ void risk_print_loss(const struct risk_view *view, const struct risk_loss *loss)
 	}
 	terminal_line(to,
 		      "%s %s:", loss->commands[1] ? "these commands bring" : "this command brings",
-		      loss->complete ? "everything back" : "a part back");
+		      loss->complete ? "everything back"
+		      : loss->pulled ? "back what has a copy or can be pulled"
+				     : "a part back");
 	for (char **command = loss->commands; *command; command++)
 		terminal_line(to, "  %s", *command);
 }
@@ -358,6 +368,8 @@ static char *uncopied_text(const struct risk_loss *loss)
 	for (size_t i = 0; i < loss->n_unused; i++)
 		if (loss->unused[i].copy == RISK_NO_COPY)
 			strv_push_unique(&names, xstrdup("unused volumes"));
+	for (char **service = loss->pulled; service && *service; service++)
+		strv_push(&names, xasprintf("image of %s", *service));
 	if (loss->uncopied)
 		strv_push(&names, xstrdup("other state"));
 	return first_of(names);
@@ -388,6 +400,8 @@ static const char *recovery_text(const struct risk_loss *loss)
 {
 	if (loss->complete)
 		return loss->commands ? "complete" : "not needed";
+	if (loss->commands && loss->pulled)
+		return "uncertain";
 	return loss->commands ? "partial" : "none";
 }
 

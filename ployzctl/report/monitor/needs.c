@@ -115,8 +115,7 @@ static int add_copied(struct ployzctl *ctl, struct needs *needs, const struct he
 	return 0;
 }
 
-/* A revision that only moves instances or volumes does not count, because `rollback` skips it. An
- * open rollback may need any revision. */
+/* An open rollback may need any revision. */
 static int add_namespace(struct ployzctl *ctl, struct needs *needs, const struct history *history)
 {
 	const struct open_deploy *open = history->head->open;
@@ -125,7 +124,7 @@ static int add_namespace(struct ployzctl *ctl, struct needs *needs, const struct
 
 	for (size_t i = history->revisions.count; !code && left > 0 && i-- > 0;) {
 		code = add_revision(ctl, needs, history->head->ns, &history->revisions.rows[i]);
-		left -= !history->revisions.rows[i].relocated;
+		left -= image_revision_counts(history->revisions.rows[i].verb);
 	}
 	return code;
 }

@@ -152,7 +152,7 @@ exits 0 'the image is pulled with them'
 
 echo wrong | ctl registry login "$ns/$registry" --username ada >"$work/out"
 deploy_private
-like "$err" 'cannot fetch image.*ployzctl registry ls' "the namespace's own credentials take precedence"
+like "$err" "cannot fetch image.*stored login $ns/$registry .*ployzctl registry logout $ns/$registry" "the namespace's own credentials take precedence"
 echo "$password" | ctl registry login "$ns/$registry" --username ada >>"$work/printed"
 ok 'the credentials for all namespaces are removed' ctl registry logout "system/$registry"
 deploy_private

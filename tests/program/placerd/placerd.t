@@ -241,6 +241,19 @@ has '"images":[{"service":"web","digest":"sha256:one","machine":"m1","source":' 
 has '"participants":[{"machine":"m1"},{"machine":"m2","fetches":["web:1"]}]' 'the other one fetches that build'
 hasnt unreachable 'both answered'
 
+# A schedule of `heal` gives the image of a registry a spare.
+pulled='"manifest":{"namespace":"pulled","services":{"web":{"image":"new:1","placement":{"machines":["m1"]}}}}'
+plan "$pulled"
+hasnt '"spares":[{' 'an unprotected cluster relies on the registry'
+intent schedule.protect-heal '{"name":"protect-heal","times":{"every":"15m"},"namespaces":["*"],"command":["heal"]}'
+plan "$pulled"
+has '"spares":[{"service":"web","digest":"new:1","machine":"m1","targets":["m2"]}]' 'a protected one plans a second copy'
+plan "$pulled"
+has '"spares":[{' 'also from the entries of the last plan'
+intent schedule.protect-heal '{"name":"protect-heal","action":"remove"}'
+plan "$pulled"
+hasnt '"spares":[{' 'until the schedule is removed'
+
 # Concurrent requests each get their own plan.
 for i in 1 2 3 4 5 6 7 8; do
 	"$bus" "$bus_url" request ployz.v1.m2.placerd.plan \

@@ -84,6 +84,15 @@ static const struct script_row rows[] = {
 	  "> read last PLOYZ_SECRETS ployz.v1.secret.sealed.system.\n"
 	  "read 10 " LOGIN("system") "\n"
 	  "> m1 agentd.prepare " PREPARE ",\"login\":{\"name\":\"registry.r.test:5000\",\"version\":1,\"value\":\"x\",\"key\":\"k\"},\"login_namespace\":\"system\"}" },
+	{ "a failed pull names them, and their removal",
+	  { .manifest = PRIVATE, .plan = PLANNED("m1"), .logins = true },
+	  "enter prepare\n"
+	  "read\n"
+	  "read 10 " LOGIN("system") "\n"
+	  "< m1 prepare {\"state\":\"failed\",\"reason\":\"denied\"}\n"
+	  "fails FAILED denied\n"
+	  "state hint if the stored login system/r.test:5000 has expired, run `ployzctl registry login system/r.test:5000`, or for a public image "
+	  "`ployzctl registry logout system/r.test:5000`; otherwise check the image name and that machine's access to the registry" },
 	{ "without credentials, the pull is anonymous",
 	  { .manifest = PRIVATE, .plan = PLANNED("m1"), .logins = true },
 	  "enter prepare\n"

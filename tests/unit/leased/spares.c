@@ -4,6 +4,11 @@
 #define SPARE                                                                                   \
 	"{\"namespace\":\"shop\",\"head\":5,\"changes\":true,\"spares\":[{\"service\":\"web\"," \
 	"\"digest\":\"sha256:2\",\"machine\":\"m1\",\"targets\":[\"m2\",\"m3\"]}]}"
+#define PULLED                                                                                  \
+	"{\"namespace\":\"shop\",\"head\":5,\"changes\":true,\"slots\":[" ROW(                  \
+		"web", "0", "start", "m1",                                                      \
+		"") "],\"spares\":[{\"service\":\"web\",\"digest\":\"w:2\",\"machine\":\"m1\"," \
+		    "\"targets\":[\"m2\"]}]}"
 #define COMMITTED \
 	"fenced m1 {}\nfenced m2 {}\nfenced m3 {}\nenter commit\nwrite done 6\nenter supply\n"
 #define FULL " prepare {\"state\":\"failed\",\"reason\":\"no space\"}\n"
@@ -18,6 +23,12 @@ static const struct script_row rows[] = {
 	  "< m3 prepare {\"state\":\"ready\"}\n"
 	  "notes machine m3 has a spare copy\n"
 	  "= release" },
+	{ "an image that the deploy has pulled is copied by its id",
+	  { .manifest = WEB, .head = HEAD, .plan = PULLED },
+	  "fenced m1 {}\nfenced m2 {}\nenter prepare\n"
+	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:7\"}\n"
+	  "enter commit\nwrite done 6\nenter supply\n"
+	  "sent \"digest\":\"sha256:7\",\"from\":\"m1\"" },
 	{ "the deploy succeeds without a copy",
 	  { .manifest = WEB, .head = HEAD, .plan = SPARE },
 	  COMMITTED

@@ -26,8 +26,8 @@ struct scene {
 	char *standbys[2];
 };
 
-/* Each letter is a revision: a deploy, a migration, a removal, a `volume rm`, or one that no list
- * names. A migration and `v` keep the release. Otherwise its sequence is that revision. */
+/* Each letter is a revision: a deploy, a scale, a migration, a removal, a `volume rm`, or one that
+ * no list names. A migration and `v` keep the release. Otherwise its sequence is that revision. */
 static void add_revisions(struct scene *scene, const char *letters)
 {
 	int64_t release = 0;
@@ -37,11 +37,12 @@ static void add_revisions(struct scene *scene, const char *letters)
 
 		if (*at == '-')
 			continue;
-		release = strchr("dr", *at) ? revision : release;
+		release = strchr("dsr", *at) ? revision : release;
 		scene->revisions[scene->count++] = (struct head_revision){
 			.revision = revision,
 			.release = release,
 			.verb = *at == 'd'   ? "deploy"
+				: *at == 's' ? "scale"
 				: *at == 'm' ? "migrate"
 				: *at == 'r' ? "remove"
 					     : "volume-rm",
@@ -93,7 +94,7 @@ static void scene_parse(struct scene *scene, const struct words *options)
 		.earlier = scene->revisions + last - count_earlier(scene, last),
 		.n_earlier = count_earlier(scene, last),
 		.services = &scene->service,
-		.n_services = !!strchr("dm", letters[strlen(letters) - 1]),
+		.n_services = !!strchr("dsm", letters[strlen(letters) - 1]),
 		.volumes = &scene->volume,
 		.n_volumes = !!scene->volume.machine,
 		.open = scene->open.verb ? &scene->open : NULL,
@@ -184,6 +185,8 @@ static const struct row walks[] = {
 	{ "the head has ids too", { "d digest=x" }, "current=x,1 reads=1" },
 	{ "nothing is committed", { "- open=deploy" }, "reads=0" },
 	{ "a migration does not count", { "ddddmm" }, "current=4 earlier=3,2 reads=5" },
+	{ "nor does a scale", { "ddddss" }, "current=6,5,4 earlier=3,2 reads=5" },
+	{ "also an earlier one", { "dddssd depth=1" }, "current=6 earlier=5,4,3,2 reads=5" },
 	{ "a revision without a release is not read", { "vd" }, "current=2 reads=1" },
 	{ "a removed namespace needs nothing", { "dddr" }, "reads=0" },
 	{ "one that is down does", { "dddddr down" }, LAST_THREE },

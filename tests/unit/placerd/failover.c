@@ -277,7 +277,13 @@ static const struct failover_row text_rows[] = {
 	  "no copy: the image's VOLUME /cache of service shop/web" },
 	{ "without the image, that is not known", "m1" NO_IMAGE("web") "; m2" NO_IMAGE("web"),
 	  WEB(""), "web.0@m1", "", "registry",
-	  "shop: if the image of service web has a VOLUME without a mount, that data has no copy" },
+	  "shop: if the image of service web has a VOLUME without a mount, that data has no copy; "
+	  "pulled: shop/web" },
+	{ "an image on one machine needs its registry", "m1; m2" NO_IMAGE("web"), WEB(""),
+	  "web.0@m1=ready", "", "registry", "pulled: shop/web" },
+	{ "not one with a spare", WEB_LOST, "", "registry", "" },
+	{ "nor one that the backup has", "m1; m2" NO_IMAGE("db"), DB(""), "db.0@m1=ready", BACKUP,
+	  "registry", "data of second 6" },
 	{ "a cluster without backups loses its records", "m1", WEB(""), "web.0@m1=ready", "", "",
 	  "web: no off-site backup has its namespace; no copy: the manifests, secrets and "
 	  "certificates" },
@@ -452,6 +458,9 @@ static char *remarks_text(const struct risk_loss *loss)
 		if (loss->volumes[i].discarded)
 			strv_push(&lines, xasprintf("%s is discarded", loss->volumes[i].volume));
 	push_all(&lines, "no copy: ", loss->uncopied);
+	push_all(&lines, "pulled: ", loss->pulled);
+	if (loss->pulled && loss->complete)
+		strv_push(&lines, xstrdup("complete"));
 	return strv_join(lines, "; ");
 }
 

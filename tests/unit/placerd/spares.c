@@ -2,6 +2,8 @@
  */
 #include "tests/lib/move-rows.h"
 
+#include "lib/model/rules/spare.h"
+
 #define LACKS " image=web:1@"
 #define NEVER ",'pull':'never'"
 #define RUNS "web.0@m1=ready"
@@ -71,6 +73,49 @@ static const struct row copies[] = {
 	      WEB(",'replicas':0"), "", WEB(",'replicas':0"), "m2 > m1;") },
 };
 
+static void of_large_disks(struct world *world)
+{
+	for (size_t i = 0; i < world->n_machines; i++)
+		world->probes[i]->disk = 10ull << 30;
+}
+
+#define UNPULLED "m1" LACKS "; m2" LACKS "; m3" LACKS
+
+/* In a protected cluster. A copy of an image that is still to be pulled has that image's name. */
+static const struct row protected_copies[] = {
+	{ ROW("a registry is not enough", THREE, WEB(""), RUNS, CHECK, "m1 > m2 m3;"),
+	  from_registry },
+	{ ROW("two copies are", "m1; m2; m3" LACKS, WEB(""), RUNS, CHECK, ""), from_registry },
+	{ ROW("an image without replicas needs none", THREE, WEB(",'replicas':0"), "", CHECK, ""),
+	  from_registry },
+	{ ROW("a first pull gets a spare", UNPULLED, SHOP("", ""), "", WEB(ON("m1")),
+	      "web:1 m1 > m2 m3;") },
+	{ ROW("unless two machines pull it", UNPULLED, SHOP("", ""), "", WEB(",'replicas':2"),
+	      "") },
+	{ ROW("services share it", UNPULLED, SHOP("", ""), "",
+	      SHOP(SERVICE("web", ON("m1")) ",'twin':{'image':'web:1'" ON("m1") "}", ""),
+	      "web:1 m1 > m2 m3;") },
+	{ ROW("another new image is no copy of it",
+	      "m1" LACKS " image=api:1@; m2" LACKS " image=api:1@", SHOP("", ""), "",
+	      SHOP(SERVICE("api", ON("m2")) "," SERVICE("web", ON("m1")), ""),
+	      "api:1 m2 > m1;web:1 m1 > m2;") },
+	{ ROW("a full disk takes none", "m1" LACKS "; m2 disk=10M" LACKS "; m3 disk=3G" LACKS,
+	      SHOP("", ""), "", WEB(ON("m1")), "web:1 m1 > m3;"),
+	  of_large_disks },
+};
+
+/* The schedule's command, and its namespace. */
+static const struct {
+	const char *name, *command, *ns;
+	bool protects;
+} schedules[] = {
+	{ "a schedule of heal protects", "heal --unreachable-for 5s", "*", true },
+	{ "not its dry run", "heal --dry-run", "*", false },
+	{ "nor that of a narrow key", "heal", "shop", false },
+	{ "nor another command", "volume prune", "*", false },
+	{ "nor a removed schedule", nullptr, "*", false },
+};
+
 static const struct row losses[] = {
 	{ ROW("a heal without any copy keeps the slot", "m1 unreachable; m2" LACKS, WEB(""),
 	      "web.0@m1", HEAL,
@@ -82,9 +127,9 @@ static const struct row losses[] = {
 	      "manifest again\nno changes\n") },
 };
 
-static void try_copies(const struct row *row)
+static void try_copies(const struct row *row, bool is_protected)
 {
-	struct world world = { .n_machines = 0 };
+	struct world world = { .is_protected = is_protected };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
@@ -97,6 +142,8 @@ static void try_copies(const struct row *row)
 	for (size_t i = 0; i < plan->n_spares; i++) {
 		_cleanup_free_ char *targets = strv_join(plan->spares[i].targets, " ");
 
+		if (!plan->spares[i].source)
+			strbuf_printf(&text, "%s ", plan->spares[i].digest);
 		strbuf_printf(&text, "%s > %s;", plan->spares[i].machine, targets);
 	}
 	is(text.text, row->expected, row->name);
@@ -106,7 +153,22 @@ static void try_copies(const struct row *row)
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(copies); i++)
-		try_copies(&copies[i]);
+		try_copies(&copies[i], false);
+	for (size_t i = 0; i < ARRAY_SIZE(protected_copies); i++)
+		try_copies(&protected_copies[i], true);
+	try_copies(&(struct row){ ROW("an unprotected cluster keeps no spare of a pull", UNPULLED,
+				      SHOP("", ""), "", WEB(""), "") },
+		   false);
+	for (size_t i = 0; i < ARRAY_SIZE(schedules); i++) {
+		_cleanup_(strv_freep) char **command =
+			schedules[i].command ? strv_split(schedules[i].command, " ") : nullptr;
+		const struct schedule_record schedule = {
+			.command = command,
+			.namespaces = (char *[]){ (char *)schedules[i].ns, nullptr }
+		};
+
+		is_int(spare_is_protected_by(&schedule), schedules[i].protects, schedules[i].name);
+	}
 	try_rows(losses, ARRAY_SIZE(losses));
 	return tap_done();
 }
