@@ -261,8 +261,8 @@ static void drain_slot(struct placing *placing, const struct slot *slot)
 	struct host *to = why ? NULL : choose_host(placing, &choice);
 	const struct relocation *relocation = placing->planning->input->relocation;
 
-	if (!why && relocation->heal)
-		why = heal_keeps(placing, slot, &hint);
+	if (!why)
+		why = (relocation->heal ? heal_keeps : held_written)(placing, slot, &hint);
 	if (!why && relocation->heal && to)
 		why = needs_order(placing, slot, to, &hint);
 	if (to && !why) {
@@ -291,7 +291,8 @@ static bool keeps_a_slot(const struct placing *placing)
 	return false;
 }
 
-/* The last slot of a global service is not removed, but moves or stays like any other. */
+/* The last slot of a global service is not removed, but moves or stays like any other. So does one
+ * with data in its image's VOLUME. */
 static void drain_service(struct placing *placing)
 {
 	struct planning *planning = placing->planning;
@@ -299,11 +300,12 @@ static void drain_service(struct placing *placing)
 
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
+		_cleanup_free_ char *written = held_written(placing, slot, nullptr);
 
 		if (plan_has(placing, slot->slot))
 			continue;
 		if (placing->service->replicas != REPLICAS_GLOBAL || !keeps_a_slot(placing) ||
-		    planning->input->relocation->heal)
+		    planning->input->relocation->heal || written)
 			drain_slot(placing, slot);
 		else if (!give_up(planning, name, slot))
 			remove_slot(planning, name, slot,

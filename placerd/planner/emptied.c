@@ -1,7 +1,7 @@
 /* Emptied (pure): finds the paths at which a deploy hides data from a service. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/outside.h"
 
 /* A service without replicas has no row for its new volume, but gets it with the next `scale`. */
 static bool is_new(const struct planning *planning, const char *volume)
@@ -62,6 +62,10 @@ static void check_old_mount(const struct placing *placing, const struct mount *m
 	const struct head_volume *record = old->volume ? volume_home(planning, old->volume) : NULL;
 	_cleanup_free_ char *data = NULL, *back = NULL;
 
+	/* A VOLUME of the image has hidden that part of the old mount; the volume is its copy. */
+	if (!is_new(planning, mount->volume) && !mount_path_is_within(old->target, mount->target) &&
+	    held_is_image_volume(placing, mount->target))
+		return;
 	if (record && !record->uncommitted)
 		data = xasprintf("of volume %s", old->volume);
 	else if (host_path_holds_data(old->bind))
@@ -231,6 +235,29 @@ static void check_lost_mounts(const struct placing *placing)
 	}
 }
 
+/* --- data that a slot leaves on a machine that answers */
+
+static void check_move(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct slot slot = { .machine = row->from, .instance = row->old };
+	const char *path = placing->before ? outside_host_path(placing->before) : nullptr;
+	_cleanup_free_ char *written = held_written(placing, &slot, nullptr);
+
+	if (path && !service_binds(placing->service, path))
+		path = nullptr;
+	if (written || path)
+		plan_add_warning_once(
+			placing->planning->plan,
+			warning_new(WARNING_MOUNT_LOST, OBJECT_OF(row->service, path ?: "VOLUME"),
+				    next_step_new("to keep using that data, let its `placement` "
+						  "permit machine %s",
+						  row->from),
+				    "service %s leaves machine %s without the data %s%s",
+				    row->service, row->from,
+				    path ? "of the host path " : "in its image's VOLUME",
+				    path ?: ""));
+}
+
 void emptied_warn(struct planning *planning)
 {
 	if (!planning->plan->revision || planning->input->relocation)
@@ -246,5 +273,12 @@ void emptied_warn(struct planning *planning)
 		}
 		if (!is_pinned(placing))
 			check_lost_mounts(placing);
+	}
+	for (size_t i = 0; i < planning->plan->n_slots; i++) {
+		const struct plan_slot *row = &planning->plan->slots[i];
+		const struct placing *placing = plan_placing(planning, row->service);
+
+		if (row->from && !is_pinned(placing))
+			check_move(placing, row);
 	}
 }

@@ -1,8 +1,9 @@
 /* Held (pure): keeps the slots of an unavailable machine where they are, unless that machine is
- * lost and they leave no data there, or an operator has drained it. */
+ * lost and they leave no data there, or an operator has drained it. Also keeps the slots that have
+ * written to a VOLUME of their image on a machine that answers. */
 #include "placerd/planner/planner.h"
 
-#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/outside.h"
 
 /* Returns the host (borrowed) if it is unavailable and no drain names it, or else NULL. */
 static const struct host *undrained_host(const struct planning *planning, const char *machine)
@@ -120,6 +121,52 @@ char *held_why(const struct placing *placing, const struct slot *slot, char **re
 	if (why && ret_hint)
 		*ret_hint = hint_drain(slot->machine, data != NULL);
 	return why;
+}
+
+/* --- data on a machine that answers */
+
+char *held_written(const struct placing *placing, const struct slot *slot, char **ret_hint)
+{
+	const struct planning *planning = placing->planning;
+	const struct relocation *relocation = planning->input->relocation;
+	const struct host *host = host_find(planning, slot->machine);
+	const struct instance *seen = host ? host_instance(host, slot->instance) : nullptr;
+
+	for (size_t i = 0; seen && i < seen->image_data.count; i++) {
+		const struct pair *data = &seen->image_data.items[i];
+		_cleanup_free_ char *path = str_line(data->key);
+		_cleanup_free_ char *tmpfs = xasprintf(
+			"if that data does not matter, mount a tmpfs at %s and deploy", path);
+		const bool is_drained =
+			host->view->member->life_cycle != MACHINE_ACTIVE ||
+			(relocation && strv_contains(relocation->from, slot->machine));
+
+		if (service_mounts_path(placing->service, data->key))
+			continue;
+		if (ret_hint)
+			*ret_hint = outside_image_step(
+				&(struct outside_image){ planning->plan->ns, placing->service,
+							 slot->machine, is_drained, data->key,
+							 data->value },
+				tmpfs);
+		return xasprintf("service %s has data in its image's VOLUME %s, which does not "
+				 "move with it",
+				 placing->service->name, path);
+	}
+	return nullptr;
+}
+
+bool held_is_image_volume(const struct placing *placing, const char *path)
+{
+	_cleanup_(strv_freep) char **paths =
+		placing->head && placing->before
+			? service_unmounted(placing->before, known_image(placing))
+			: nullptr;
+
+	for (char **other = paths; other && *other; other++)
+		if (mount_path_is_within(path, *other))
+			return true;
+	return false;
 }
 
 /* --- the check of a whole plan */

@@ -43,7 +43,8 @@ static int migrate(struct placing *placing, const struct relocation *relocation,
 		return 0;
 	r = move_check_source(&move, failure);
 	if (r >= 0)
-		r = check_alone(&move, relocation->to, failure);
+		r = check_alone(&move, relocation->to, failure)
+			    ?: move_check_written(&move, relocation->to, failure);
 	if (r < 0)
 		return r;
 	if (move_check_target(&move, host, failure) != FILTER_COUNT)

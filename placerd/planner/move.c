@@ -168,6 +168,20 @@ int move_check_source(const struct move *move, struct failure *failure)
 			   move->unrecorded);
 }
 
+int move_check_written(const struct move *move, const char *to, struct failure *failure)
+{
+	for (size_t i = 0; i < move->n_services; i++)
+		for (size_t j = 0; j < count_slots(move->services[i]); j++) {
+			const struct slot *slot = &move->services[i]->head->slots[j];
+			_cleanup_free_ char *hint = nullptr;
+			_cleanup_free_ char *why = held_written(move->services[i], slot, &hint);
+
+			if (why && slot_moves(move, slot, to) && !streq(slot->machine, to))
+				return failure_set(failure, FAILURE_REFUSED, hint, "%s", why);
+		}
+	return 0;
+}
+
 /* Applies the filters to a service whose volumes would be on the machine. */
 static enum filter check_filters(const struct placing *placing, const struct host *host, bool fresh,
 				 struct failure *failure)
@@ -284,7 +298,7 @@ struct host *move_choose(const struct move *move, struct failure *failure)
 	struct host *best = NULL;
 	enum filter furthest = FILTER_LIFE_CYCLE;
 
-	if (move_check_source(move, failure) < 0)
+	if (move_check_source(move, failure) < 0 || move_check_written(move, nullptr, failure) < 0)
 		return NULL;
 	failure_set(failure, FAILURE_REFUSED, NEXT_ADD_MACHINE, "the cluster has no other machine");
 	for (size_t i = 0; i < move->planning->n_hosts; i++) {

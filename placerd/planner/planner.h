@@ -388,6 +388,11 @@ void jobs_plan(struct planning *planning);
 char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint);
 /* The same for the data in an image's VOLUME alone, also on a machine that answers. */
 char *held_image_data(const struct placing *placing, const struct slot *slot, char **ret_hint);
+/* Returns why the slot cannot leave a machine that answers: its instance has written to a VOLUME of
+ * its image. The results are like those of held_why(). */
+char *held_written(const struct placing *placing, const struct slot *slot, char **ret_hint);
+/* Whether the committed service gets a VOLUME of its image at this path. */
+bool held_is_image_volume(const struct placing *placing, const char *path);
 /* Whether the machine is only slow, so that a plan that gives up its instances will be refused. */
 bool held_is_slow(const struct planning *planning, const char *machine);
 /* Refuses a plan that replaces or gives up a slot that must stay. Call it after all placing. */

@@ -8,6 +8,7 @@
 #include "placerd/planner/stuck.h"
 
 #include "lib/model/rules/bound.h"
+#include "lib/model/rules/outside.h"
 
 /* The slots of one service on one machine. */
 struct share {
@@ -47,14 +48,15 @@ static bool has_volume(const struct service *service)
 	return false;
 }
 
-/* A new instance would repeat the work of a service that has finished. */
+/* A new instance would repeat the work of a service that has finished, or lack the data in its
+ * image's VOLUME. */
 static bool may_move(const struct planning *planning, const struct slot *slot)
 {
 	_cleanup_free_ char *down = slot_down(planning, slot);
 	const struct instance *seen =
 		down ? NULL : host_instance(host_find(planning, slot->machine), slot->instance);
 
-	return seen && (!seen->finished || seen->job);
+	return seen && (!seen->finished || seen->job) && !seen->image_data.count;
 }
 
 static struct share *shares_make(struct placing *placing)
@@ -238,6 +240,7 @@ static void warn_bound(struct placing *placing)
 	_cleanup_free_ struct share *shares = shares_make(placing);
 	const struct step step = best_step(&(struct balance){ placing, shares }, GAIN_COUNT);
 	_cleanup_free_ char *bond = service_bond(placing->service);
+	const bool has_data = outside_host_path(placing->service);
 
 	for (size_t i = 0; step.from != step.to && i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
@@ -246,10 +249,12 @@ static void warn_bound(struct placing *placing)
 			continue;
 		plan_warn(placing->planning, WARNING_SLOT_STAYS,
 			  OBJECT_OF(placing->service->name, NUMBER_TEXT(slot->slot)),
-			  next_step_new("to move it, run `ployzctl migrate %s/%s/%lld --to %s`",
+			  next_step_new("to move it, %srun `ployzctl migrate %s/%s/%lld --to %s%s`",
+					has_data ? "copy its host paths, then " : "",
 					planning->plan->ns, placing->service->name,
 					(long long)slot->slot,
-					planning->hosts[step.to].view->member->id),
+					planning->hosts[step.to].view->member->id,
+					has_data ? " --leave-paths" : ""),
 			  "slot %lld of service %s stays on machine %s, because it uses %s",
 			  (long long)slot->slot, placing->service->name, slot->machine, bond);
 		return;

@@ -37,9 +37,11 @@ bool move_changes(const struct move *move, const char *machine);
 /* Checks what does not depend on the target. Returns 0, or a negative errno and sets `failure`,
  * whose message is a reason. */
 int move_check_source(const struct move *move, struct failure *failure);
+/* The same for the data that the slots have in their images' VOLUMEs. `to` may be nullptr. */
+int move_check_written(const struct move *move, const char *to, struct failure *failure);
 /* Returns the filter that the target fails and sets `failure`, or returns FILTER_COUNT. */
 enum filter move_check_target(const struct move *move, struct host *host, struct failure *failure);
-/* Makes both checks and returns the best target, or returns NULL and sets `failure`. */
+/* Makes these checks and returns the best target, or returns NULL and sets `failure`. */
 struct host *move_choose(const struct move *move, struct failure *failure);
 void move_plan(const struct move *move, struct host *host, const char *why);
 /* Plans the move of one slot, and warns about what it leaves behind. */

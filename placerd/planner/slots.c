@@ -51,6 +51,8 @@ static void stay_global(struct placing *placing, const struct slot *slot)
 	if (filter_host(placing, host, false, &unfit) == FILTER_COUNT) {
 		if (!slots_stay_one(placing, slot))
 			hint_refuse(placing, slot->slot);
+	} else if (stuck_has_written(placing, slot)) {
+		stuck_plan(placing, slot);
 	} else if (has_machine(placing)) {
 		why = xasprintf("machine %s can no longer run the service: %s", slot->machine,
 				unfit);
@@ -180,7 +182,8 @@ static void place_global(struct placing *placing)
 static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
 {
 	_cleanup_free_ char *choice = NULL;
-	const bool stays = slot && (paths_bind(placing, slot) || stuck_is_held(placing, slot));
+	const bool stays = slot && (paths_bind(placing, slot) || stuck_is_held(placing, slot) ||
+				    stuck_has_written(placing, slot));
 	struct host *host = stays ? NULL : choose_host(placing, &choice);
 
 	if (!host && slot)

@@ -98,6 +98,8 @@ static char *why_stuck(struct placing *placing, const struct slot *slot, char **
 
 	if (!record && placing->path)
 		return volume_explain_path(placing, placing->path, ret_hint);
+	if (stuck_has_written(placing, slot))
+		return held_written(placing, slot, ret_hint);
 	if (!record && stuck_is_held(placing, slot))
 		return held_why(placing, slot, ret_hint);
 	if (!record || renewal_fails_over(placing))
@@ -149,6 +151,13 @@ bool stuck_is_held(const struct placing *placing, const struct slot *slot)
 	_cleanup_free_ char *why = held_why(placing, slot, NULL);
 
 	return why && is_unchanged(placing, slot) && stuck_placement_holds(placing, slot);
+}
+
+bool stuck_has_written(const struct placing *placing, const struct slot *slot)
+{
+	_cleanup_free_ char *why = held_written(placing, slot, nullptr);
+
+	return why && !volume_binding(placing) && stuck_placement_holds(placing, slot);
 }
 
 static bool has_engine(const struct planning *planning)

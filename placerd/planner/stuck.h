@@ -15,6 +15,9 @@ void stuck_keep_rest(struct planning *planning);
 bool stuck_placement_holds(const struct placing *placing, const struct slot *slot);
 /* Whether a deploy keeps the slot because held_why() has a reason, and nothing of it changes. */
 bool stuck_is_held(const struct placing *placing, const struct slot *slot);
+/* Whether a deploy keeps the slot because held_written() has a reason, and neither `placement` nor
+ * a volume requires another machine. */
+bool stuck_has_written(const struct placing *placing, const struct slot *slot);
 /* For a deploy: keeps a slot that no machine is eligible for, or replaces it on its machine. If
  * neither is possible, adds a refusal and returns false. */
 bool stuck_plan(struct placing *placing, const struct slot *slot);

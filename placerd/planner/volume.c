@@ -454,7 +454,8 @@ const char *volume_shared_path(const struct placing *placing, const struct servi
 
 char *volume_explain_path(const struct placing *placing, const char *path, char **ret_hint)
 {
-	*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE`",
+	*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE "
+			      "--leave-paths`",
 			      placing->planning->plan->ns, placing->service->name);
 	return xasprintf("the host path %s does not move with it", path);
 }

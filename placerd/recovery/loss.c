@@ -3,7 +3,7 @@
 #include "placerd/recovery/recovery.h"
 
 #include "lib/model/namespace/published.h"
-#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/outside.h"
 
 static bool answers(const struct scenario *scenario, const char *machine)
 {
@@ -91,6 +91,19 @@ static char **possible_image_data(const struct comparison *c, const struct names
 	return service_unmounted(spec, image);
 }
 
+/* Takes ownership of `what`. The application comes back without data that the manifest declines. */
+static void add_outside(const struct comparison *c, const struct service *spec, const char *target,
+			char *what)
+{
+	_cleanup_free_ char *text = what;
+
+	if (spec && outside_is_declined(spec, target))
+		strv_push_unique(&c->loss->notes,
+				 xasprintf("%s has no copy, as `backup_exclude` permits", text));
+	else
+		strv_push_unique(&c->loss->uncopied, steal(text));
+}
+
 static void add_uncopied(const struct comparison *c, const struct namespace_view *view,
 			 const char *name, const struct slot *slot)
 {
@@ -100,18 +113,18 @@ static void add_uncopied(const struct comparison *c, const struct namespace_view
 	_cleanup_(strv_freep) char **paths = NULL;
 
 	for (size_t i = 0; spec && i < spec->n_mounts; i++)
-		if (!spec->mounts[i].readonly && host_path_holds_data(spec->mounts[i].bind))
-			strv_push_unique(&c->loss->uncopied,
-					 xasprintf("host path %s of service %s/%s",
-						   spec->mounts[i].bind, view->head->ns, name));
+		if (outside_is_host_data(&spec->mounts[i]))
+			add_outside(c, spec, spec->mounts[i].target,
+				    xasprintf("host path %s of service %s/%s", spec->mounts[i].bind,
+					      view->head->ns, name));
 	for (size_t i = 0; instance && i < instance->image_data.count; i++)
 		strv_push(&paths, xstrdup(instance->image_data.items[i].key));
 	if (!instance && spec)
 		paths = possible_image_data(c, view, spec);
 	for (char **path = paths; path && *path; path++)
-		strv_push_unique(&c->loss->uncopied,
-				 xasprintf("the image's VOLUME %s of service %s/%s", *path,
-					   view->head->ns, name));
+		add_outside(c, spec, *path,
+			    xasprintf("the image's VOLUME %s of service %s/%s", *path,
+				      view->head->ns, name));
 }
 
 /* No plan shows that the registry will accept the login. The planner itself refuses an image that

@@ -203,6 +203,11 @@ static bool created_path_valid(const struct service *s, const char *text)
 	return service_binds(s, text) && !strchr(text, ':');
 }
 
+static bool excluded_path_valid(_unused_ const struct service *s, const char *text)
+{
+	return text[0] == '/';
+}
+
 static void check_items(struct check *c, const struct service *s)
 {
 	const struct {
@@ -227,6 +232,8 @@ static void check_items(struct check *c, const struct service *s)
 		  "a key of `env` without $ or )" },
 		{ "create_paths", s->create_paths, MANIFEST_MAX_LIST, created_path_valid,
 		  "the `bind` of one of the service's mounts, without a colon" },
+		{ "backup_exclude", s->backup_exclude, MANIFEST_MAX_LIST, excluded_path_valid,
+		  "an absolute path in the container" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {

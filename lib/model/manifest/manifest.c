@@ -433,6 +433,8 @@ static const struct codec_field service_fields[] = {
 	      .note = "UID:GID or UID:GID:MODE for a path of `files`"),
 	FIELD(struct service, remembered, CODEC_PAIRS,
 	      .note = "what the next translation of the Compose project compares; no effect"),
+	FIELD(struct service, backup_exclude, CODEC_STRV, .flags = CODEC_OMIT | CODEC_NEW,
+	      .note = "paths outside volumes without which an off-site backup is complete"),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -724,13 +726,28 @@ static char *hash_json(const json_t *json)
 }
 
 static char *const not_the_container[] = {
-	"replicas",	"routes",	    "update",
-	"pull",		"placement",	    "depends_on",
-	"pre_deploy",	"reachable_from",   "aliases",
-	"replace_with", "depends_on_start", "create_paths",
-	"traffic",	"follow_addresses", "check_ports",
-	"movable",	"compose_project",  "compose_networks",
-	"overlap",	"after_commit",	    "remembered",
+	"replicas",
+	"routes",
+	"update",
+	"pull",
+	"placement",
+	"depends_on",
+	"pre_deploy",
+	"reachable_from",
+	"aliases",
+	"replace_with",
+	"depends_on_start",
+	"create_paths",
+	"traffic",
+	"follow_addresses",
+	"check_ports",
+	"movable",
+	"compose_project",
+	"compose_networks",
+	"overlap",
+	"after_commit",
+	"remembered",
+	"backup_exclude",
 	NULL,
 };
 

@@ -225,6 +225,7 @@ struct service {
 	int overlap;		       /* enum overlap_policy */
 	bool after_commit;	       /* its process needs the namespace's routes when it starts */
 	struct pairs file_owners;      /* see file-owners.h */
+	char **backup_exclude;	       /* see outside_is_declined() */
 	struct pairs remembered; /* what the translator of Compose files needs the next time */
 	json_t *unknown;
 };

@@ -3,7 +3,7 @@
 
 #include "lib/base/base.h"
 #include "lib/model/rules/ancestry.h"
-#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/outside.h"
 
 bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 			const struct head_volume *record)
@@ -22,7 +22,8 @@ char **offsite_host_paths(const struct manifest *manifest)
 		for (size_t j = 0; j < manifest->services[i].n_mounts; j++) {
 			const struct mount *mount = &manifest->services[i].mounts[j];
 
-			if (host_path_holds_data(mount->bind) && !mount->readonly)
+			if (outside_is_host_data(mount) &&
+			    !outside_is_declined(&manifest->services[i], mount->target))
 				strv_push_unique(&paths, xstrdup(mount->bind));
 		}
 	return paths;

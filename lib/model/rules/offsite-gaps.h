@@ -8,7 +8,8 @@
  * have other data. */
 bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 			const struct head_volume *record);
-/* Returns the host paths to which a service may write data. The caller owns the list. */
+/* Returns the host paths to which a service may write data, unless it declines their backup. The
+ * caller owns the list. */
 char **offsite_host_paths(const struct manifest *manifest);
 
 #endif

@@ -297,6 +297,8 @@ static void add_backups(const struct listing *l)
 	if (!status_offsite_settings(l->status) || !timetable_schedule(row))
 		add_gap(l, "backups", "nothing is saved outside the cluster",
 			"run `ployzctl protect --offsite REPOSITORY`");
+	else if (add_problem(l, "backups", PROBLEM_OFFSITE_LACKS_DATA, NULL))
+		free(steal(last_item(l)->next)); /* the items of that data have the steps */
 	else if (!offsite || !offsite->completed_s)
 		add_gap(l, "backups", "none is complete yet", "run `ployzctl offsite backup`");
 	else if (!add_stopped(l, "backups", row) &&
@@ -332,6 +334,10 @@ static void add_all(const struct listing *l)
 		add_store(l);
 	for (size_t i = 0; i < l->state->sites.count; i++)
 		add_volume(l, &l->state->sites.items[i]);
+	for (size_t i = 0; i < l->state->outside.count; i++)
+		add_gap(l, l->state->outside.items[i].key,
+			"no standby or backup has it, and its service is not healed",
+			l->state->outside.items[i].value);
 	for (char **name = l->state->image_data; name && *name; name++) {
 		_cleanup_free_ char *object = xasprintf("volume %s", *name);
 

@@ -18,7 +18,8 @@
 struct protect_state {
 	struct status status;
 	struct standby_sites sites;
-	char **image_data; /* NAMESPACE/VOLUME of each VOLUME of an image that has data */
+	struct pairs outside; /* see outside_add_paths() */
+	char **image_data;    /* NAMESPACE/VOLUME of each other VOLUME of an image that has data */
 	/* The schedules that do this work, whoever has added them, or NULL. */
 	const struct timetable_row *heal, *standby;
 };

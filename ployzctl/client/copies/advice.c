@@ -1,5 +1,6 @@
 /* Words the problems of records and copies, and their next steps (pure). No step gives up a volume
  * or deletes a copy while that copy may be the last data. */
+#include "lib/model/rules/outside.h"
 #include "ployzctl/client/copies/copies.h"
 
 /* --- a volume without usable data */
@@ -364,4 +365,23 @@ char *advice_vacate(const struct inventory *inventory, const struct inventory_it
 			 ">%s-%s-%s.tar`; to delete it, run `ployzctl volume rm %s/%s %s --on %s`",
 			 item->ns, item->volume, name, item->ns, item->volume, name, item->ns,
 			 item->volume, name, item->machine);
+}
+
+void advice_add_outside(const struct inventory *inventory, const struct head *head,
+			const struct manifest *manifest, struct pairs *gaps)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		const struct member *member = snapshot_member(inventory->snapshot, item->machine);
+
+		if (item->state == ITEM_IMAGE && streq(item->ns, head->ns))
+			outside_add_image(gaps,
+					  &(struct outside_image){
+						  head->ns,
+						  manifest_service(manifest, item->copy->service),
+						  item->machine,
+						  member && member->life_cycle != MACHINE_ACTIVE,
+						  item->copy->target, item->volume });
+	}
+	outside_add_paths(gaps, head, manifest);
 }

@@ -134,6 +134,9 @@ bool advice_is_kept(const struct inventory_item *item);
 /* Returns the steps that take such an item off its machine, which is one of `leaving`. */
 char *advice_vacate(const struct inventory *inventory, const struct inventory_item *item,
 		    char *const *leaving);
+/* Adds the namespace's data that a backup lacks, as outside_add_paths() does. */
+void advice_add_outside(const struct inventory *inventory, const struct head *head,
+			const struct manifest *manifest, struct pairs *gaps);
 
 /* --- history.c (pure): which of a volume's moves have taken effect */
 

@@ -1,6 +1,7 @@
 /* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
 #include "lib/model/recovery/unfinished.h"
 #include "lib/model/rules/offsite-gaps.h"
+#include "lib/model/rules/outside.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
 #define DAY_S 86400
@@ -160,6 +161,56 @@ static void add_fork(const struct offsite_state *state, struct problem_list *pro
 		    state->chain->rival);
 }
 
+/* Whether data outside volumes makes a backup incomplete. An older member would refuse the key that
+ * declines such data. */
+static bool counts_outside(const struct status *status)
+{
+	_cleanup_(strv_freep) char **older = keyring_older_members(&status->keyring);
+
+	return status_offsite_settings(status) && !older;
+}
+
+static void add_written(const struct status *status, const struct head *head,
+			const struct head_service *service, struct pairs *gaps)
+{
+	for (size_t i = 0; i < service->n_slots; i++) {
+		const struct slot *slot = &service->slots[i];
+		const struct member *member = snapshot_member(status->snapshot, slot->machine);
+		const struct instance *seen =
+			workload_state(&status->workload, slot->machine, slot->instance).last;
+
+		for (size_t j = 0; member && seen && j < seen->image_data.count; j++)
+			outside_add_image(
+				gaps,
+				&(struct outside_image){
+					head->ns, workload_spec(&status->workload, head, service),
+					slot->machine, member->life_cycle != MACHINE_ACTIVE,
+					seen->image_data.items[j].key,
+					seen->image_data.items[j].value });
+	}
+}
+
+static void add_outside(const struct status *status, const struct head *head,
+			struct problem_list *problems)
+{
+	const struct release *release = map_get(&status->workload.releases, head->ns);
+	_cleanup_(pairs_free) struct pairs gaps = {};
+	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
+
+	if (!release || head_is_rehearsal(head))
+		return;
+	for (size_t i = 0; i < head->n_services; i++)
+		add_written(status, head, &head->services[i], &gaps);
+	outside_add_paths(&gaps, head, release->manifest);
+	for (size_t i = 0; i < gaps.count; i++)
+		strbuf_printf(&list, "%s%s", i ? ", " : "", gaps.items[i].key);
+	if (gaps.count)
+		problem_add(problems, PROBLEM_OFFSITE_LACKS_DATA, OBJECT_OF(head->ns),
+			    next_step_new("%s%s", gaps.count > 1 ? "for the first: " : "",
+					  gaps.items[0].value),
+			    "the off-site backups lack %s", list.text);
+}
+
 void status_offsite_problems(const struct status *status, struct problem_list *problems)
 {
 	if (status->offsite_error && !status->timetable_error) {
@@ -170,6 +221,8 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 	}
 	for (size_t i = 0; status->offsite && i < status->offsite->n_restores; i++)
 		add_unfinished(status, &status->offsite->restores[i], problems);
+	for (size_t i = 0, n = counts_outside(status) ? status->snapshot->n_heads : 0; i < n; i++)
+		add_outside(status, status->snapshot->heads[i].head, problems);
 	add_overdue(status, problems);
 	add_fork(status->offsite, problems);
 }
@@ -212,7 +265,7 @@ static void add_notes(const struct status *status, const struct head *head,
 			    "volume %s/%s has neither a standby nor an off-site backup%s", head->ns,
 			    volume->name, earlier ? " since it was created or imported" : "");
 	}
-	if (paths)
+	if (paths && !counts_outside(status))
 		problem_add(
 			notes, PROBLEM_HOST_PATHS_UNSAVED, OBJECT_OF(head->ns),
 			next_step_new("move that data into a volume, or back it up in another way"),

@@ -123,6 +123,7 @@ static struct listed_backup listed_backup_of(const char *snapshot, char *const *
 					.origins = values_in(tags, "origin"),
 					.skipped = values_in(tags, "skipped"),
 					.flawed = values_in(tags, "flawed"),
+					.outside = values_in(tags, "outside"),
 					.bare = values_in(tags, "bare"),
 					.branches = values_in(tags, "branch") };
 
@@ -240,6 +241,7 @@ void backup_list_clear(struct backup_list *list)
 		strv_free(backup->skipped);
 		strv_free(backup->damaged);
 		strv_free(backup->flawed);
+		strv_free(backup->outside);
 		strv_free(backup->bare);
 		strv_free(backup->branches);
 		strv_free(backup->volumes);

@@ -409,6 +409,10 @@ static void report_flaws(const struct catalogue *catalogue)
 				"cannot complete the backup: it has the data of namespace %s, but "
 				"lacks %s",
 				saved->head->ns, lacks);
+		for (size_t j = 0; j < saved->outside.count; j++)
+			session_refuse(FAILURE_FAILED, saved->outside.items[j].value,
+				       "cannot complete the backup: it lacks %s",
+				       saved->outside.items[j].key);
 	}
 	if (catalogue->failed)
 		session_refuse(

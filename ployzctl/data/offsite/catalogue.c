@@ -13,6 +13,7 @@ static const struct codec_field saved_namespace_fields[] = {
 	FIELD_LIST(struct saved_namespace, images, n_images, CODEC_LIST, &part_schema),
 	FIELD(struct saved_namespace, lacks, CODEC_STRV),
 	FIELD(struct saved_namespace, lost, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct saved_namespace, outside, CODEC_PAIRS, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema saved_namespace_schema = SCHEMA(saved_namespace);
@@ -142,6 +143,8 @@ char **catalogue_tags(const struct catalogue *catalogue)
 		strv_push(&tags, xasprintf("saved:%s", ns));
 		if (saved->lacks)
 			strv_push(&tags, xasprintf("flawed:%s", ns));
+		if (saved->outside.count)
+			strv_push(&tags, xasprintf("outside:%s", ns));
 		if (!saved->head->n_services)
 			strv_push(&tags, xasprintf("bare:%s", ns));
 		if (saved->head->lineage)
@@ -214,8 +217,17 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 			strv_push(&lines, xasprintf("the image of service %s is not in the backup: "
 						    "no replica has used it yet",
 						    head->services[i].name));
-	for (char **path = paths; path && *path; path++)
+	for (char **path = paths; !saved->outside.count && path && *path; path++)
 		strv_push(&lines, xasprintf("host path %s is not in the backup", *path));
+	for (size_t i = 0; i < saved->outside.count; i++)
+		strv_push(&lines,
+			  xasprintf("%s is not in the backup", saved->outside.items[i].key));
+	for (size_t i = 0; manifest && i < manifest->n_services; i++)
+		for (char **path = manifest->services[i].backup_exclude; path && *path; path++)
+			strv_push(&lines,
+				  xasprintf("path %s of service %s is not in the backup: it "
+					    "is in `backup_exclude`",
+					    *path, manifest->services[i].name));
 	for (char **lack = saved->lacks; lack && *lack; lack++)
 		strv_push(&lines, xasprintf("%s is not in the backup", *lack));
 	return lines;

@@ -63,6 +63,8 @@ static void print_json(const struct listed_backup *backup)
 
 	if (backup->link.previous)
 		json_object_set_new(json, "id", json_utf8(backup->id));
+	if (backup->outside)
+		json_object_set_new(json, "outside", names_json(backup->outside));
 	if (backup->foreign)
 		json_object_set_new(json, "foreign", json_true());
 	session_json_value(json);
@@ -96,6 +98,7 @@ static char *state_text(const struct listed_backup *backup)
 	add_lacking(&text, "", backup->failed);
 	add_lacking(&text, strv_count(backup->lost) == 1 ? "volume " : "volumes ", backup->lost);
 	add_lacking(&text, "a secret or an image of ", backup->flawed);
+	add_lacking(&text, "data outside the volumes of ", backup->outside);
 	return strbuf_steal(&text);
 }
 

@@ -72,6 +72,7 @@ struct listed_backup {
 	char **saved, **failed, **skipped;
 	char **damaged;		 /* those of `failed` that have lost a part */
 	char **flawed;		 /* those of `saved` that lack a secret or an image */
+	char **outside;		 /* those of `saved` that lack data outside their volumes */
 	char **bare, **branches; /* those of `saved` without services, and with a lineage */
 	bool foreign;		 /* see backup_list_disown() and chain_judge() */
 	bool rival;		 /* it is outside the chain, and not dismissed */
@@ -108,6 +109,7 @@ void backup_list_clear(struct backup_list *list);
  * first one of this store. Those from before it are of the cluster that it has replaced, and count
  * as its own. */
 void backup_list_disown(struct backup_list *list, const char *store);
+/* Ignores `outside`, because no later backup would have that data either. */
 bool listed_backup_is_complete(const struct listed_backup *backup);
 /* Returns the newest backup that is not foreign, began at `at_s` or before, and has saved `ns`
  * unless that is NULL. One in a newer format may have any namespace. Returns NULL if there is none.
@@ -182,6 +184,7 @@ struct saved_namespace {
 	char **lost;  /* the volumes that could not be saved; an earlier backup may have them */
 	char **lacks; /* what its services need, and the cluster no longer had; as in `secret KEY`
 		       */
+	struct pairs outside; /* see outside_add_paths() */
 };
 struct catalogue {
 	int64_t format, number, began_s;

@@ -228,6 +228,9 @@ void report_restored(const struct ployzctl *ctl, const struct restoration *resto
 	else
 		terminal_line(stdout, "namespace %s: restored from backup %lld of %s",
 			      restoration->ns, (long long)restoration->catalogue->number, time);
+	for (size_t i = 0; !restoration->volume && i < restoration->saved->outside.count; i++)
+		terminal_line(stderr, "warning: the restore is incomplete: the backup lacks %s",
+			      restoration->saved->outside.items[i].key);
 	for (size_t i = 0; i < restoration->n_volumes; i++)
 		if (restoration->volumes[i].written)
 			terminal_line(stderr,

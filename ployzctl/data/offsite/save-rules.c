@@ -52,6 +52,20 @@ void save_describe_data(const struct inventory *inventory, const struct offsite_
 		part->epoch = ancestry_epoch(found.standby) - 1;
 }
 
+const char *save_find_unlisted(const struct inventory *inventory, const struct head *head,
+			       const struct listed_backup *previous)
+{
+	if (!previous || !strv_contains(previous->outside, head->ns))
+		return nullptr;
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		for (size_t j = 0; !inventory->machines[i].listed && j < head->n_services; j++)
+			for (size_t k = 0; k < head->services[j].n_slots; k++)
+				if (streq(head->services[j].slots[k].machine,
+					  inventory->machines[i].id))
+					return inventory->machines[i].id;
+	return nullptr;
+}
+
 /* --- the result */
 
 void save_add_debris(struct backup_list *list, const struct catalogue *catalogue,
@@ -83,7 +97,7 @@ bool save_follows_intruder(const struct backup_list *list)
 
 int save_exit_code(const struct catalogue *catalogue, const struct backup_list *list, bool cleaned)
 {
-	if (save_has_failures(catalogue))
+	if (save_has_failures(catalogue) || list->backups[0].outside)
 		return EXIT_FAILED;
 	if (!cleaned || chain_rival(list) || retention_rewound(list) || save_follows_intruder(list))
 		return EXIT_CLEANUP_PENDING;
@@ -94,7 +108,7 @@ const char *save_state_name(const struct listed_backup *backup)
 {
 	if (backup->format > OFFSITE_FORMAT)
 		return "newer format";
-	if (backup->failed || backup->flawed || backup->lost)
+	if (backup->failed || backup->flawed || backup->lost || backup->outside)
 		return "incomplete";
 	return backup->skipped ? "partial" : "complete";
 }

@@ -402,15 +402,38 @@ static int put_volumes(struct work *work)
 	return 0;
 }
 
-/* Warns of the data that the backup lacks, because leased gives that warning only when it takes a
- * snapshot. */
-static int warn_lacking(struct work *work)
+/* Records the data outside the volumes. It is only a warning while an older member would refuse the
+ * key that declines such data. Returns like list_copies(). */
+static int note_outside(struct work *work)
 {
-	const int code = list_copies(work, INVENTORY_STATES);
+	struct ployzctl *ctl = work->saving->ctl;
+	struct saved_namespace *saved = work->saved;
+	const char *silent =
+		save_find_unlisted(&work->inventory, saved->head,
+				   backup_list_find(work->saving->list, work->ns, INT64_MAX));
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **older = nullptr;
+	_cleanup_free_ char *unknown = nullptr;
 
-	if (!code)
+	if (saved->release)
+		advice_add_outside(&work->inventory, saved->head, saved->release->manifest,
+				   &saved->outside);
+	if (silent && !saved->outside.count) {
+		unknown = xasprintf("the data of %s outside volumes on the silent machine %s",
+				    work->ns, silent);
+		pairs_add(&saved->outside, unknown, NEXT_STATUS);
+	}
+	if (!saved->outside.count)
+		return 0;
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) == -EINTR)
+		return await_report(ctl, &failure);
+	older = keyring_older_members(&keyring);
+	if (older) {
 		archive_warn_lacking(&work->inventory);
-	return code;
+		pairs_free(&saved->outside);
+	}
+	return 0;
 }
 
 /* --- the namespace */
@@ -426,7 +449,9 @@ int save_namespace(struct saving *saving, const char *ns)
 	assert(work.saved && work.saved->head);
 	if (!work.saved->head->n_services && !work.saved->head->n_volumes)
 		return 0;
-	code = work.volumes ? put_volumes(&work) : warn_lacking(&work);
+	code = work.volumes ? put_volumes(&work) : list_copies(&work, INVENTORY_STATES);
+	if (!code)
+		code = note_outside(&work);
 	if (code)
 		return code;
 	if (work.lost && !work.saved->n_volumes)

@@ -14,6 +14,10 @@ char **save_choose_marked(const struct inventory *inventory, const struct offsit
  * for a mark on the volume. */
 void save_describe_data(const struct inventory *inventory, const struct offsite_state *state,
 			const struct volume_copy *snapshot, bool asked, struct part *part);
+/* Returns a silent machine (borrowed) that may have the data outside volumes that the namespace's
+ * previous backup has lacked, or nullptr. `previous` may be nullptr. */
+const char *save_find_unlisted(const struct inventory *inventory, const struct head *head,
+			       const struct listed_backup *previous);
 /* Adds the uploads that the newest backup does not name. */
 void save_add_debris(struct backup_list *list, const struct catalogue *catalogue,
 		     char *const *uploaded);

@@ -87,6 +87,6 @@ void saved_update(struct offsite_state *state, const struct catalogue *catalogue
 		}
 	for (size_t i = 0; i < catalogue->n_namespaces; i++)
 		saved_note(state, catalogue, &catalogue->namespaces[i], true);
-	if (listed_backup_is_complete(backup))
+	if (listed_backup_is_complete(backup) && !backup->outside)
 		state->completed_s = catalogue->began_s;
 }

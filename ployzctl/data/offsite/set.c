@@ -632,6 +632,28 @@ static void print_result(const struct setup *setup)
 		setup->path);
 }
 
+/* Lists the data that no backup can have. Returns 0, or an exit code after printing an error. */
+static int print_outside(struct ployzctl *ctl)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = {};
+	_cleanup_(pairs_free) struct pairs gaps = {};
+	int code = lookup_copies(ctl, nullptr, nullptr, INVENTORY_STATES, &inventory);
+
+	for (size_t i = 0; !code && i < inventory.snapshot->n_heads; i++) {
+		const struct head *head = inventory.snapshot->heads[i].head;
+		_cleanup_(release_freep) struct release *release = nullptr;
+
+		if (head->n_services && !head_is_rehearsal(head) &&
+		    !filling_release(ctl, head, "list the data outside volumes", &release))
+			advice_add_outside(&inventory, head, release->manifest, &gaps);
+	}
+	for (size_t i = 0; i < gaps.count; i++)
+		terminal_line(stderr,
+			      "warning: every backup will be incomplete, because it lacks %s; %s",
+			      gaps.items[i].key, gaps.items[i].value);
+	return code;
+}
+
 int verb_offsite_set(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .options = command->options };
@@ -653,5 +675,6 @@ int verb_offsite_set(struct ployzctl *ctl, const struct command *command)
 			      setup.path);
 	if (!code)
 		print_result(&setup);
-	return code;
+	/* `protect` has its own list. */
+	return code || ctl->in_steps ? code : print_outside(ctl);
 }

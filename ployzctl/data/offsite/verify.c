@@ -54,7 +54,12 @@ static bool verify_whole(const struct backup_source *source, const struct saved_
 			FAILURE_FAILED,
 			"provide that, deploy the namespace, and run `ployzctl offsite backup`",
 			"cannot verify namespace %s: its backup lacks %s", ns, lacks);
-	return !damaged && !saved->lacks && !saved->lost;
+	for (size_t i = 0; i < saved->outside.count; i++)
+		session_refuse(FAILURE_FAILED,
+			       "run `ployzctl offsite backup`, which saves it or gives the steps",
+			       "cannot verify namespace %s: its backup lacks %s", ns,
+			       saved->outside.items[i].key);
+	return !damaged && !saved->lacks && !saved->lost && !saved->outside.count;
 }
 
 /* Reports a volume that the backup lacks. Verifies the volume's part in an earlier backup, because
@@ -88,6 +93,7 @@ static int verify_namespace(struct backup_source *source, const char *ns)
 	_cleanup_free_ char *size = NULL, *time = NULL;
 	const struct catalogue *catalogue = NULL;
 	const struct saved_namespace *saved = NULL;
+	const char *verdict = "is intact";
 	bool intact = true;
 
 	if (source_catalogue(source, ns, &catalogue, &failure) < 0)
@@ -104,14 +110,16 @@ static int verify_namespace(struct backup_source *source, const char *ns)
 		return await_report(ctl, NULL);
 	size = size_human((uint64_t)catalogue_bytes(saved));
 	time = offsite_time(catalogue->began_s);
+	if (!intact || saved->outside.count)
+		verdict = intact ? "can be read back, but is incomplete" : "cannot be read back";
+	intact &= !saved->outside.count;
 	if (ctl->options.json)
 		session_json_value(json_pack("{s:s, s:I, s:s, s:I, s:b}", "namespace", ns, "backup",
 					     (json_int_t)catalogue->number, "time", time, "bytes",
 					     (json_int_t)catalogue_bytes(saved), "intact", intact));
 	else
 		terminal_line(stdout, "namespace %s: backup %lld of %s %s (%s)", ns,
-			      (long long)catalogue->number, time,
-			      intact ? "is intact" : "cannot be read back", size);
+			      (long long)catalogue->number, time, verdict, size);
 	return verify_whole(source, saved) && intact ? EXIT_DONE : EXIT_NO;
 }
 

@@ -1,10 +1,11 @@
 /* `ployzctl migrate`: moves a service, with its volumes, to another machine. */
+#include "lib/model/rules/outside.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 struct migrate_options {
 	char *to;
-	bool from_standby;
+	bool from_standby, leave_paths;
 	char *accept_loss;
 	uint64_t rate;
 };
@@ -18,6 +19,8 @@ static const struct config_row rows[] = {
 	  "in place of the question, accept only this loss; any other value shows it, and exits "
 	  "with 5",
 	  0, 0 },
+	{ "leave-paths", CONFIG_BOOL, offsetof(struct migrate_options, leave_paths), NULL, NULL,
+	  "move a service without the data of its writable host paths", 0, 0 },
 	OPTION_YES(" before moving volumes"),
 	OPTION_DEPLOY_DRY_RUN,
 	{ "rate", CONFIG_SIZE, offsetof(struct migrate_options, rate), NULL, "R",
@@ -66,6 +69,25 @@ static int take_options(struct migration *migration)
 	return options->to ? machine_argument(options->to) : 0;
 }
 
+/* A row has `from` only if its machine answers, so data that is already lost refuses nothing. */
+static int check_paths(const struct migration *migration, const struct deploy_task *task)
+{
+	for (size_t i = 0; !migration->options->leave_paths && i < task->plan->n_slots; i++) {
+		const struct plan_slot *row = &task->plan->slots[i];
+		const struct service *service = manifest_service(task->manifest, row->service);
+		const char *path = row->from && service ? outside_host_path(service) : nullptr;
+
+		if (path)
+			return session_refuse(
+				FAILURE_REFUSED, "copy that data yourself, and add --leave-paths",
+				"cannot migrate %s/%s: service %s would leave the data of the host "
+				"path %s on machine %s",
+				migration->target.ns, migration->relocation.service, row->service,
+				path, row->from);
+	}
+	return 0;
+}
+
 static int move(struct migration *migration, const struct release *release)
 {
 	struct ployzctl *ctl = migration->ctl;
@@ -80,7 +102,8 @@ static int move(struct migration *migration, const struct release *release)
 	};
 	_cleanup_free_ char *what = xasprintf("pause service %s/%s and move its volumes",
 					      migration->target.ns, migration->relocation.service);
-	int code = deploy_task_plan(&task) ?: deploy_task_measure(&task);
+	int code = deploy_task_plan(&task)
+			   ?: check_paths(migration, &task) ?: deploy_task_measure(&task);
 
 	if (code || ctl->options.dry_run ||
 	    !session_confirm(ctl->options.yes || !task.n_copies,

@@ -138,7 +138,8 @@ OBJECT(offsite, HAS("repository", STRING), HAS("recovery_file", CUSTOM, OR_NULL)
 OBJECT(backup, HAS("backup", INT), HAS("time", STRING), HAS("cluster", CUSTOM, OR_NULL),
        HAS("state", STRING), HAS("bytes", INT), HAS("namespaces", STRV), HAS("failed", STRV),
        HAS("flawed", STRV), HAS("lost", STRV), HAS("skipped", STRV), HAS("volumes", STRV), HAS("images", STRV),
-       HAS("catalogue", CUSTOM, OR_NULL), MAY_HAVE("id", STRING), MAY_HAVE("foreign", BOOL));
+       HAS("catalogue", CUSTOM, OR_NULL), MAY_HAVE("id", STRING), MAY_HAVE("foreign", BOOL),
+       MAY_HAVE("outside", STRV));
 OBJECT(verified, HAS("namespace", NAME), HAS("backup", INT), HAS("time", STRING),
        HAS("bytes", INT), HAS("intact", BOOL));
 OBJECT(restored_volume, HAS("volume", NAME), HAS("machine", CUSTOM, OR_NULL), HAS("bytes", INT),

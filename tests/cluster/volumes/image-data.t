@@ -89,7 +89,11 @@ replacements() { # replacements MACHINE OTHER
 	case_result "$1: start-first gives it up" "$work/out"
 
 	writes shop three
+	is_refused 6 "has data in its image's VOLUME /srv/db/rows" migrate shop/db --to "$2" --yes
+	outcome='is_refused 6 accept-hidden-data'
 	deploys shop "$2"
+	outcome=''
+	succeeds deploy -f "$work/shop.yaml" --yes --accept-hidden-data
 	said "leaves the data in its image's VOLUME /srv/db/rows on machine $1, as volume shop/image-"
 	left=$(grep -o 'shop/image-[0-9a-f]*' "$work/out" | head -n 1)
 	leaves "$1" 1

@@ -242,8 +242,16 @@ sub write_record {
 sub change {
 	my $options = ref $_[0] ? shift : {};
 	my $command = Command->ployzctl($options, @_)->agree->count;
-	violation 'command-fails', "`$command->{text}` ends with $command->{code}, although nothing prevents it" if !$command->is_done;
+	violation 'command-fails', "`$command->{text}` ends with $command->{code}, although nothing prevents it"
+		if !$command->is_done && !lacks_only_outside_data($command);
 	return $command;
+}
+
+# Whether a backup has saved all but the data in host paths and in the VOLUMEs of images.
+sub lacks_only_outside_data {
+	my ($command) = @_;
+	my @errors = ($command->output =~ s/\s+/ /gr) =~ /ployzctl: (cannot [^;]*)/g;
+	return $command->{code} == 6 && @errors && !grep { !/^cannot complete the backup: it lacks (host path|the image's VOLUME) / } @errors;
 }
 
 # Runs a command that leaves a copy of each volume, by default on the volume's machine.
@@ -289,7 +297,7 @@ sub migrate {
 	my ($self) = @_;
 	my ($db, $target) = ($self->{services}[0], shift @{ $self->{homes} });
 	change { through => $db->{volumes}[0]{machine} }, qw(image push), $db->{image}, '--to', $target if $db->{image} ne $COMMON_IMAGE;
-	copy_by { kind => 'old-copy' }, $db->{volumes}, 'migrate', "$self->{name}/db", '--to', $target, '--yes';
+	copy_by { kind => 'old-copy' }, $db->{volumes}, 'migrate', "$self->{name}/db", '--to', $target, '--yes', '--leave-paths';
 }
 
 sub snapshot {

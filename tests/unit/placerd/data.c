@@ -11,7 +11,7 @@
 #define DB ONE("db", WRITES)
 #define RUNS "db.0@m1=ready"
 #define STAYS "the host path /srv/db does not move with it"
-#define COPY " => copy it, then run `ployzctl migrate shop/db --to MACHINE`\n"
+#define COPY " => copy it, then run `ployzctl migrate shop/db --to MACHINE --leave-paths`\n"
 #define GONE                                                                                \
 	"warning: service db is not in the manifest: it will be removed, along with its 1 " \
 	"instance\nneeds m1"
@@ -28,6 +28,25 @@
 	"warning: service db, slot 0, leaves the data in its image's VOLUME /v on machine m1, " \
 	"as "                                                                                   \
 	"volume shop/image-1, until `volume rm` deletes it\n"
+
+#define TO_M2 "{'service':'db','to':'m2'}"
+#define DRAINING "m1 life=draining; m2"
+#define GLOBAL_DB ONE("db", ",'replicas':'global'")
+#define AT_D ",'mounts':[{'volume':'data','target':'/d'}]"
+#define SHARING SHOP(SERVICE("db", AT_D) "," SERVICE("web", AT_D), "'data':{'mode':'colocated'}")
+#define WRITTEN "service db has data in its image's VOLUME /v, which does not move with it"
+#define ACTIVATE "`ployzctl machine activate m1`, "
+#define TMPFS "if that data does not matter, mount a tmpfs at /v and deploy\n"
+#define ADOPT(first)                                                                             \
+	" => to make it a volume, run " first "`ployzctl scale shop/db=0` and `ployzctl volume " \
+	"adopt shop/db-image-1 --on m1 --from image-1`, then mount volume db-image-1 at /v and " \
+	"deploy; " TMPFS
+#define VOLUME_STAYS "volume data is on machine m1 and cannot move: " WRITTEN ADOPT(ACTIVATE)
+#define SLOT_STAYS "warning: slot 0 of service db stays on machine m1: " WRITTEN "\nno changes\n"
+#define HIDES(data)                                                    \
+	"warning: service db leaves machine m1 without the data " data \
+	"; to keep using that data, "                                  \
+	"let its `placement` permit machine m1\n"
 
 static void write_data(struct world *world)
 {
@@ -76,7 +95,8 @@ static const struct row rows[] = {
 	      "\nno changes\n"),
 	  .edit = allow },
 	{ ROW("a changed placement", "m1; m2", DB, RUNS, ONE("db", WRITES ON("m2")),
-	      "replace db.0 m2 from m1 stop-first\n" LEFT("db", "/srv/db") "needs m1 m2"),
+	      "replace db.0 m2 from m1 stop-first\n" LEFT("db", "/srv/db")
+		      HIDES("of the host path /srv/db") "needs m1 m2"),
 	  .edit = allow },
 	{ ROW("a migration", "m1; m2", PAIR(""), RUNS " web.0@m1=ready",
 	      "{'service':'db','to':'m2'}",
@@ -102,7 +122,8 @@ static const struct row rows[] = {
 	      "start pg.0 m1\nremove db.0 m1\nvolume data m1\n" GONE) },
 	{ ROW("a volume passes to another service", "m1", DATA("db", "", "exclusive"), RUNS,
 	      SHOP(SERVICE("db", "") "," SERVICE("pg", MOUNTS("data")), "'data':{}"),
-	      "replace db.0 m1 stop-first\nstart pg.0 m1\nvolume data m1\nwarning: service db loses "
+	      "replace db.0 m1 stop-first\nstart pg.0 m1\nvolume data m1\nwarning: service db "
+	      "loses "
 	      "volume data at /v; to keep using that data, mount data at /v\nneeds m1") },
 	{ ROW("a volume becomes exclusive", "m1", DATA("db", ",'replicas':2", "colocated"),
 	      RUNS " db.1@m1=ready", DATA("db", ",'command':['x']", "exclusive"),
@@ -145,8 +166,43 @@ static const struct row rows[] = {
 	      "/v, because "
 	      "the manifest specifies `update: start-first`; omit that to keep the data\nneeds m1"),
 	  .edit = write_data },
-	{ ROW("a move leaves it", "m1; m2", ONE("db", ""), RUNS, "{'service':'db','to':'m2'}",
+	{ ROW("a migration is refused", "m1; m2", ONE("db", ""), RUNS, TO_M2,
+	      "refused: cannot migrate shop/db to m2: " WRITTEN ADOPT("")),
+	  .edit = write_data },
+	{ ROW("also that of a service on the same volume", "m1; m2", SHARING,
+	      RUNS " web.0@m1=ready", "{'service':'web','to':'m2'}",
+	      "refused: cannot migrate shop/web to m2: " WRITTEN ADOPT("")),
+	  .edit = write_data },
+	{ ROW("but not that of another replica", "m1; m2", ONE("db", ",'replicas':2"),
+	      RUNS " db.1@m1=ready", "{'service':'db','slot':1,'to':'m2'}",
+	      "replace db.1 m2 from m1\nneeds m1 m2"),
+	  .edit = write_data },
+	{ ROW("a drain leaves the service", DRAINING, ONE("db", ""), RUNS, "{'from':['m1']}",
+	      "keep db.0 m1: " WRITTEN ADOPT(ACTIVATE) "no changes\n"),
+	  .edit = write_data },
+	{ ROW("also with its volume", DRAINING, SHARING, RUNS " web.0@m1=ready",
+	      "{'from':['m1'],'volumes':true}",
+	      "keep db.0 m1: " VOLUME_STAYS "keep web.0 m1: " VOLUME_STAYS
+	      "volume data m1\nno changes\n"),
+	  .edit = write_data },
+	{ ROW("and a global one", DRAINING, GLOBAL_DB, RUNS " db.1@m2=ready", "{'from':['m1']}",
+	      "keep db.0 m1: " WRITTEN " => " TMPFS "no changes\n"),
+	  .edit = write_data },
+	{ ROW("so does the next deploy", DRAINING, ONE("db", ""), RUNS, ONE("db", ""),
+	      "keep db.0 m1: " WRITTEN ADOPT(ACTIVATE) SLOT_STAYS),
+	  .edit = write_data },
+	{ ROW("also of a global one", DRAINING, GLOBAL_DB, RUNS " db.1@m2=ready", GLOBAL_DB,
+	      "keep db.0 m1: " WRITTEN " => " TMPFS SLOT_STAYS),
+	  .edit = write_data },
+	{ ROW("a tmpfs lets it move", DRAINING, ONE("db", ""), RUNS,
+	      ONE("db", ",'mounts':[{'tmpfs':'1M','target':'/v'}]"),
 	      "replace db.0 m2 from m1\n" LEAVES "needs m1 m2"),
+	  .edit = write_data },
+	{ ROW("a rebalance leaves it", "m1 life=draining; m2", ONE("db", ""), RUNS,
+	      "{'spread':true}", "no changes\n"),
+	  .edit = write_data },
+	{ ROW("a changed placement hides it", "m1; m2", ONE("db", ""), RUNS, ONE("db", ON("m2")),
+	      "replace db.0 m2 from m1\n" LEAVES HIDES("in its image's VOLUME") "needs m1 m2"),
 	  .edit = write_data },
 	{ ROW("a mount leaves it", "m1", ONE("db", ""), RUNS, DATA("db", "", "colocated"),
 	      "replace db.0 m1\nvolume data m1 new\n" LEAVES

@@ -117,7 +117,7 @@ static const struct row drains[] = {
 	{ ROW("a slot that writes to a host path stays", "m1; m2",
 	      WEB(",'mounts':[{'bind':'/srv','target':'/srv'}]"), "web.0@m1=ready", ALL,
 	      "keep web.0 m1: the host path /srv does not move with it => copy it, then run "
-	      "`ployzctl migrate shop/web --to MACHINE`\nno changes\n") },
+	      "`ployzctl migrate shop/web --to MACHINE --leave-paths`\nno changes\n") },
 	{ ROW("a slot with a shared volume stays", "m1; m2", SHARED(""), "db.0@m1=ready", ALL,
 	      "keep db.0 m1: the shared volume data does not move with it => run `ployzctl "
 	      "rollback "

@@ -23,6 +23,13 @@ static void record_data(struct world *world)
 	record_volume(world->head, "data", "m1", VOLUME_EXCLUSIVE);
 }
 
+static void adopt_image_volume(struct world *world)
+{
+	record_data(world);
+	see_image(world->probes[0], "db:1", world->head->services[0].digest);
+	world->probes[0]->images[0].volumes = strv_split("/v/a", " ");
+}
+
 static const struct edit_case {
 	const char *name, *before, *after;
 	void (*edit)(struct world *world);
@@ -36,6 +43,10 @@ static const struct edit_case {
 	{ "with a renamed service", OLD, WITH(USER("pg", AT("data", "/v"))), NULL, "pg/data//v" },
 	{ "inside the old volume", OLD, WITH(USER("db", AT("old", "/v") "," AT("data", "/v/a"))),
 	  NULL, "db/data//v/a" },
+	{ "also if that volume exists", OLD,
+	  WITH(USER("db", AT("old", "/v") "," AT("data", "/v/a"))), record_data, "db/data//v/a" },
+	{ "but not as the copy of a VOLUME there", OLD,
+	  WITH(USER("db", AT("old", "/v") "," AT("data", "/v/a"))), adopt_image_volume, nullptr },
 	{ "above the old path", WITH(USER("db", AT("old", "/v/a"))), NEW, NULL, "db/data//v" },
 	{ "in place of a host path", BIND("/srv/db"), NEW, NULL, "db/data//v" },
 	{ "in place of a written VOLUME", WITH(SERVICE("db", "")), NEW, write_data, "db/data//v" },

@@ -272,6 +272,11 @@ static const struct failover_row text_rows[] = {
 	  "api.0@m1=ready web.0@m2=ready", "", "policy", "" },
 	{ "the data in the VOLUME of an image has none", WEB_LOST, "", "image-volume image-data",
 	  "no copy: the image's VOLUME /cache of service shop/web" },
+	{ "unless the manifest declines it", THREE, WEB(",'backup_exclude':['/cache']"),
+	  "web.0@m1=ready", "", "image-volume image-data",
+	  "the image's VOLUME /cache of service shop/web has no copy, as "
+	  "`backup_exclude` "
+	  "permits" },
 	{ "an empty one is no loss", WEB_LOST, "", "image-volume", "" },
 	{ "without the instance, it may have data", THREE, WEB(""), "web.0@m1", "", "image-volume",
 	  "no copy: the image's VOLUME /cache of service shop/web" },

@@ -88,7 +88,9 @@ static const struct row rows[] = {
 	      "web.0@m1=ready", WEB(""),
 	      "replace web.0 m1: changed: mounts\n"
 	      "warning: volume data is no longer in the manifest: its data stays on machine "
-	      "m1\n") },
+	      "m1\n"
+	      "warning: service web loses volume data at /data; to keep using that data, mount "
+	      "data at /data\n") },
 	{ ROW("and is named once", "m1; volume data=m1", WEB(""), "web.0@m1=ready", WEB(""),
 	      "keep web.0 m1: unchanged\nno changes\n") },
 	{ ROW("shared: one on each machine", "m1; m2; volume data=m1:shared", NS "{}}", NULL,

@@ -93,6 +93,8 @@ static struct catalogue *catalogue_of(const struct words *options, int64_t numbe
 					   .lost = strv_split(word(options, "lost"), ","),
 					   .lacks = strv_split(word(options, "lacks"), ",") };
 	saved->head->ns = xstrdup(word(options, "ns") ?: "shop");
+	if (word(options, "outside"))
+		pairs_add(&saved->outside, "host path /srv", "step");
 	saved->head->epoch = 10 * number;
 	*array_add(saved->images, saved->n_images) =
 		(struct part){ .name = xasprintf("i%lld", (long long)number),
@@ -125,6 +127,7 @@ static const struct row outcome_rows[] = {
 	  { "lost=files" },
 	  "incomplete exit=6 volume01ff" },
 	{ "a secret is missing", { "lacks=secret skipped=blog" }, "incomplete exit=6" },
+	{ "data outside volumes is missing", { "outside" }, "incomplete exit=6" },
 	{ "old backups were not removed", { "unclean" }, "complete exit=7" },
 	{ "missing data is the worse result", { "unclean failed=blog" }, "incomplete exit=6" },
 	{ "a rewound volume is saved and reported", { "rewound" }, "complete exit=7" },
@@ -197,6 +200,9 @@ static const struct row record_rows[] = {
 	{ "a removed one does not",
 	  { "whole; ns=blog" },
 	  "completed=200 blog at=200 epoch=20 data,files i2" },
+	{ "a backup without the data outside volumes is recorded, but not as complete",
+	  { "whole; outside" },
+	  "completed=100 shop at=200 epoch=20 data,files i2" },
 	{ "another writer's backup has no epoch",
 	  { "imported" },
 	  "completed=0 shop at=100 epoch=0 data,files i1" },

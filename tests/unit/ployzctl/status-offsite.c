@@ -85,7 +85,7 @@ int main(void)
 				       "'2026-12-28T00:00:00.000Z'}]}");
 	_cleanup_free_ char *subject = secret_subject(SYSTEM_NAMESPACE, OFFSITE_SECRET);
 	struct records records = { 0 };
-	struct status status = { .records = &records };
+	struct status status = { .records = &records, .snapshot = &(struct snapshot){} };
 
 	check(&(struct row){ .name = "without settings, nothing is due", NIGHTLY, DAY }, &status);
 	map_put(&status.keyring.secrets, subject, settings);

@@ -1,0 +1,114 @@
+/* Tests which data outside named volumes a backup lacks, and the steps for it. */
+#include "lib/model/rules/outside.h"
+
+#include "lib/base/base.h"
+#include "tests/tap.h"
+
+#define DECLINE(paths)                                                                        \
+	"to back up without it, give service db `backup_exclude: [" paths "]` (in a Compose " \
+	"file, under `x-ployz`) and deploy"
+
+static void test_host_paths(void)
+{
+	static const struct {
+		const char *path;
+		bool counts;
+	} ROWS[] = {
+		{ "/srv/db", true },
+		{ "/srv/my.socks/db", true },
+		{ "/devices", true },
+		{ "/run/media/ada/disk", true },
+		{ "/srv/app.sock", false },
+		{ "/srv/app.socket", false },
+		{ "/dev/ttyUSB0", false },
+		{ "/run/dbus/system_bus_socket", false },
+		{ "/var/run/postgresql", false },
+		{ "/sys/fs/cgroup", false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ROWS); i++)
+		is_int(outside_is_host_data(&(struct mount){ .bind = (char *)ROWS[i].path }),
+		       ROWS[i].counts, ROWS[i].path);
+	ok(!outside_is_host_data(&(struct mount){ .bind = "/srv", .readonly = true }),
+	   "a read-only path does not count");
+	ok(!outside_is_host_data(&(struct mount){ .volume = "data" }), "nor does a volume");
+}
+
+static void test_images(void)
+{
+	static const struct {
+		const char *name;
+		int64_t replicas;
+		char *declined, *mounted;
+		const char *end; /* of the step; nullptr: the data does not count */
+	} ROWS[] = {
+		{ "a written VOLUME counts", 1, nullptr, "/", "at /v and deploy; " DECLINE("/v") },
+		{ "several replicas cannot share the copy", 2, nullptr, "/",
+		  "deploy with one replica; " DECLINE("/v") },
+		{ "the step keeps other declined paths", 1, "/w", "/", DECLINE("/w, /v") },
+		{ "a parent directory declines nothing", 1, "/", "/", DECLINE("/, /v") },
+		{ "it is declined", 1, "/v/", "/", nullptr },
+		{ "the service mounts that path by now", 1, nullptr, "/v", nullptr },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ROWS); i++) {
+		const struct service service = {
+			.name = "db",
+			.replicas = ROWS[i].replicas,
+			.backup_exclude = (char *[]){ ROWS[i].declined, nullptr },
+			.mounts = &(struct mount){ .target = ROWS[i].mounted },
+			.n_mounts = 1
+		};
+		const struct outside_image data = {
+			"shop", &service, "m1", false, "/v", "image-1"
+		};
+		_cleanup_(pairs_free) struct pairs gaps = {};
+
+		outside_add_image(&gaps, &data);
+		outside_add_image(&gaps, &data);
+		ok(ROWS[i].end ? gaps.count == 1 && strstr(gaps.items[0].value, ROWS[i].end)
+			       : !gaps.count,
+		   "%s", ROWS[i].name);
+	}
+}
+
+static void test_path_steps(void)
+{
+	struct mount mounts[] = { { .bind = "/srv/my db", .target = "/d" },
+				  { .bind = "/srv/my db", .target = "/r", .readonly = true } };
+	struct service services[] = {
+		{ .name = "db", .replicas = 1, .mounts = &mounts[0], .n_mounts = 1 },
+		{ .name = "web", .replicas = 1, .mounts = &mounts[1], .n_mounts = 1 },
+	};
+	const struct manifest manifest = { .services = services, .n_services = 2 };
+	const struct head head = {
+		.ns = "shop",
+		.services = &(struct head_service){ .name = "db",
+						    .slots = &(struct slot){ .machine = "m2" },
+						    .n_slots = 1 },
+		.n_services = 1,
+	};
+	_cleanup_(pairs_free) struct pairs gaps = {};
+
+	outside_add_paths(&gaps, &head, &manifest);
+	if (is_int((long long)gaps.count, 1, "only the writer of a host path counts"))
+		ok(strstr(gaps.items[0].value, "`ployzctl scale shop/db=0 shop/web=0`") &&
+			   strstr(gaps.items[0].value, "-f '/srv/my db' --on m2` on machine m2"),
+		   "the step stops all its users, and imports it on their machine");
+	pairs_free(&gaps);
+	services[0].replicas = REPLICAS_GLOBAL;
+	outside_add_paths(&gaps, &head, &manifest);
+	is(gaps.items[0].value, DECLINE("/d"), "a global service can only decline it");
+	pairs_free(&gaps);
+	services[0].backup_exclude = (char *[]){ "/d", nullptr };
+	outside_add_paths(&gaps, &head, &manifest);
+	is_int((long long)gaps.count, 0, "the key names the path in the container");
+}
+
+int main(void)
+{
+	test_host_paths();
+	test_images();
+	test_path_steps();
+	return tap_done();
+}
