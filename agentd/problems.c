@@ -34,6 +34,11 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 {
 	const char *error = engine_error(engine);
 
+	/* It is advisory, so that it does not stop an upgrade of such a machine. */
+	if (engine->remaps)
+		problem_add(list, PROBLEM_ENGINE_REMAPS, nullptr, next_local(NEXT_REMAPS),
+			    "container engine " REASON_REMAPS)
+			->advisory = true;
 	if (engine->unsupported)
 		problem_add(
 			list, PROBLEM_ENGINE_UNSUPPORTED, NULL,

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 
 #include "lib/base/owners.h"
+#include "lib/daemon/disk.h"
 #include "ployz-volume/ployz-volume.h"
 
 #define REQUEST_MS 10000 /* time limit for the arrival of the job */
@@ -115,6 +116,21 @@ static char *printable(const char *text)
 	return valid ? str_line(valid) : NULL;
 }
 
+/* The sandbox hides these mounts. The list ends with "..." if the message has no room for all. */
+static char **list_mounts(const char *path)
+{
+	_cleanup_(pairs_free) struct pairs mounts = disk_mounts_below(path);
+	char **list = nullptr;
+	size_t size = 0;
+
+	for (size_t i = 0; i < mounts.count && size <= VOLUME_MESSAGE_MAX / 4; i++) {
+		size += strlen(mounts.items[i].key) + sizeof("\"\"");
+		strv_push(&list,
+			  printable(size <= VOLUME_MESSAGE_MAX / 4 ? mounts.items[i].key : "..."));
+	}
+	return list;
+}
+
 /* Progress is dropped if agentd does not read it. */
 static void answer(const struct job *job, enum step_state state, const struct failure *failure)
 {
@@ -124,6 +140,11 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 	_cleanup_free_ char *reason = printable(failure->message);
 	const uint64_t elapsed_usec = boot_now_usec() - job->begun_usec;
 	const bool sent = done && job->work.job->kind == JOB_SEND;
+	const struct volume_job *order = job->work.job;
+	_cleanup_(strv_freep) char **mounts =
+		state != VOLUME_STEP_RUNNING && order && order->kind == JOB_MEASURE && order->path
+			? list_mounts(order->path)
+			: nullptr;
 	struct volume_step step = {
 		.state = state,
 		.reason = reason,
@@ -137,6 +158,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.digest = done && report->digest[0] ? report->digest : NULL,
 		.contents = done && report->contents[0] ? report->contents : NULL,
 		.suspect = suspect,
+		.mounts = mounts,
 		.read_ms = done ? report->read_ms : 0,
 		.reflink = done && report->reflink,
 		.in_memory = state == VOLUME_STEP_FAILED && report->in_memory,

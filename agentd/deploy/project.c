@@ -183,6 +183,7 @@ void project_serve(struct bus_call *call, void *request, void *userdata)
 					   .call = call,
 					   .asked = request,
 					   .listed = json_array(),
+					   .found.remaps = agentd->engine->remaps,
 					   .found.machine = xstrdup(machine) };
 	LIST_INSERT_HEAD(&agentd->takeovers->searches, search, link);
 	engine_ask(agentd->engine, "GET", "/volumes", NULL, ENGINE_USEC, on_volumes, search,

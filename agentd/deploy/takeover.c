@@ -245,6 +245,12 @@ void takeover_serve(struct bus_call *call, void *request, void *userdata)
 			       ns, project->order->command.deploy);
 		return;
 	}
+	if (order->project && !project && agentd->engine->remaps) {
+		bus_call_failf(call, FAILURE_REFUSED, NEXT_REMAPS,
+			       "cannot take over the Compose project %s: its engine " REASON_REMAPS,
+			       ns);
+		return;
+	}
 	if (order->project)
 		stop(project ?: project_add(agentd, order, NULL), order->check);
 	else if (project && !project->originals.returns)

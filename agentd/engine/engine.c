@@ -302,6 +302,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
 	engine->apparmor = lists(json_object_get(answer->json, "SecurityOptions"), "name=apparmor");
+	engine->remaps = engine_api_remaps(answer->json);
 	follow_live_restore(engine, answer->json);
 	engine->in_swarm = is_in_swarm(answer->json);
 	engine->containerd = has_containerd_store(answer->json);

@@ -80,6 +80,7 @@ struct engine {
 	bool stops_containers;		/* when it is restarted; Docker without `live-restore` */
 	bool in_swarm;			/* such a Docker does not start with `live-restore` */
 	bool apparmor;
+	bool remaps;	 /* Docker with userns-remap */
 	bool containerd; /* Docker with containerd's image store, whose ids are not configurations
 			  */
 	struct engine_api api;

@@ -72,12 +72,18 @@ static void read_disk(void *userdata)
 static void on_measured(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	const struct source source = { .name = transfer->order->source };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	if (step->state == VOLUME_STEP_RUNNING)
 		return;
 	transfer->job = NULL;
 	transfer->source_bytes = MAX2(step->total_bytes, (int64_t)0);
-	read_disk(transfer);
+	/* Only a takeover names a path, and it has checked the mounts before the stop. */
+	if (*source.name != '/' && submounts_check(&source, transfer->source, step->mounts, &why) < 0)
+		transfer_fail(transfer, why.hint, "%s", why.message);
+	else
+		read_disk(transfer);
 }
 
 static void on_created(struct transfer *transfer)

@@ -145,8 +145,19 @@ static void add_source(struct catalog *catalog, const struct inventory *inventor
 
 /* --- the helper's results */
 
+static void check_mounts(struct catalog *catalog, const char *name, const char *path,
+			 char *const *mounts)
+{
+	const struct volume_list *request = bus_call_request(catalog->call);
+	const struct source source = { .name = name, .stopping = request->takeover };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+
+	if (submounts_check(&source, path, mounts, &why) < 0)
+		set_problem(&catalog->listed, why.message, why.hint);
+}
+
 /* Returns false if a size is not known yet. */
-static bool take_size(struct catalog *catalog, struct volume_copy *copy)
+static bool take_size(struct catalog *catalog, struct volume_copy *copy, bool is_source)
 {
 	const char *path = pairs_get(&catalog->paths, copy->engine_name);
 	const struct volume_step *step;
@@ -156,6 +167,8 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy)
 	step = sizes_measure(catalog->agentd->transfers.sizes, path);
 	if (!step)
 		return false;
+	if (is_source)
+		check_mounts(catalog, copy->engine_name, path, step->mounts);
 	/* The helper also counts a volume that cannot move. */
 	if (step->state == VOLUME_STEP_DONE || step->files > 0) {
 		copy->bytes = step->total_bytes;
@@ -204,11 +217,11 @@ static bool try_answer(struct catalog *catalog)
 	bool complete = check;
 
 	for (size_t i = 0; i < listed->n_copies; i++)
-		complete &= take_size(catalog, &listed->copies[i]);
+		complete &= take_size(catalog, &listed->copies[i], false);
 	for (size_t i = 0; i < listed->n_image_data; i++)
-		complete &= take_size(catalog, &listed->image_data[i]);
+		complete &= take_size(catalog, &listed->image_data[i], false);
 	for (size_t i = 0; i < listed->n_sources; i++)
-		complete &= take_size(catalog, &listed->sources[i]);
+		complete &= take_size(catalog, &listed->sources[i], true);
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;

@@ -1,6 +1,6 @@
 /* Sizes: measures volumes in the background. All results expire together, and only while no job
- * runs, so that a client that repeats its request eventually finds all of them. A failure is
- * kept only until a complete answer has reported it. */
+ * runs, so that a client that repeats its request eventually finds all of them. A failure, or a
+ * result with mounts, is kept only until a complete answer has reported it. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
@@ -125,7 +125,8 @@ void sizes_forget_failure(struct sizes *sizes, const char *path)
 {
 	const struct size *size = map_get(&sizes->map, path);
 
-	if (size && size->result && size->result->state == VOLUME_STEP_FAILED)
+	if (size && size->result &&
+	    (size->result->state == VOLUME_STEP_FAILED || size->result->mounts))
 		size_free(map_remove(&sizes->map, path));
 }
 

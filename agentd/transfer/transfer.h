@@ -71,6 +71,12 @@ const char *sources_find(const struct agentd *agentd, const struct inventory *in
 const struct engine_volume *sources_volume(const struct agentd *agentd, const struct map *volumes,
 					   const char *name, struct failure *why);
 
+/* --- submounts.c (pure decision) */
+/* `mounts` are those of struct volume_step for the source's directory. Returns 0, or a negative
+ * errno with `why`. */
+int submounts_check(const struct source *source, const char *directory, char *const *mounts,
+		    struct failure *why);
+
 /* --- transfers.c: the work of a deploy on one copy */
 enum transfer_task {
 	TASK_NONE,

@@ -80,17 +80,45 @@ static bool is_below(const char *path, const char *directory)
 	return str_starts(path, directory) && (length == 1 || !path[length] || path[length] == '/');
 }
 
+/* The kernel writes a space and some other bytes as three octal digits after a backslash. */
+static void unescape(char *text)
+{
+	char *to = text;
+
+	for (; *text; text++) {
+		if (*text == '\\' && strspn(text + 1, "01234567") >= 3) {
+			*to++ = (char)strtol((char[]){ text[1], text[2], text[3], 0 }, nullptr, 8);
+			text += 3;
+		} else {
+			*to++ = *text;
+		}
+	}
+	*to = '\0';
+}
+
+/* Returns the columns of the next mount, or NULL. `table` may be NULL. */
+static char **next_mount(FILE *table)
+{
+	_cleanup_free_ char *line = nullptr;
+	char **columns = nullptr;
+	size_t room = 0;
+
+	if (table && getline(&line, &room, table) > 0)
+		columns = strv_split(line, " \n");
+	for (char **column = columns; column && *column; column++)
+		unescape(*column);
+	return columns;
+}
+
 /* Returns the device of the innermost mount that contains the path, or NULL. */
 static char *mounted_device(const char *path)
 {
-	_cleanup_(fclosep) FILE *mounts = fopen("/proc/self/mountinfo", "re");
-	_cleanup_free_ char *line = NULL, *real = realpath(path, NULL);
-	size_t room = 0, longest = 0;
+	_cleanup_(fclosep) FILE *table = fopen("/proc/self/mountinfo", "re");
+	_cleanup_free_ char *real = realpath(path, NULL);
+	size_t longest = 0;
 	char *device = NULL;
 
-	while (mounts && getline(&line, &room, mounts) > 0) {
-		_cleanup_(strv_freep) char **columns = strv_split(line, " ");
-
+	for (char **columns = nullptr; (columns = next_mount(table)); strv_free(columns)) {
 		if (strv_count(columns) <= MOUNT_POINT || strlen(columns[MOUNT_POINT]) < longest ||
 		    !is_below(real ? real : path, columns[MOUNT_POINT]))
 			continue;
@@ -99,6 +127,23 @@ static char *mounted_device(const char *path)
 		device = xstrdup(columns[MOUNT_DEVICE]);
 	}
 	return device;
+}
+
+struct pairs disk_mounts_below(const char *path)
+{
+	_cleanup_(fclosep) FILE *table = fopen("/proc/self/mountinfo", "re");
+	_cleanup_free_ char *real = realpath(path, nullptr);
+	_cleanup_free_ char *prefix = xasprintf("%s/", streq(real, "/") ? "" : real ?: path);
+	struct pairs mounts = {};
+
+	for (char **columns = nullptr; (columns = next_mount(table)); strv_free(columns)) {
+		const size_t count = strv_count(columns);
+
+		if (count > MOUNT_POINT && str_starts(columns[MOUNT_POINT], prefix) &&
+		    columns[MOUNT_POINT][strlen(prefix)])
+			pairs_add(&mounts, columns[MOUNT_POINT] + strlen(prefix), columns[count - 1]);
+	}
+	return mounts;
 }
 
 /* Each subvolume of a btrfs has its own st_dev, whose major number is 0. */

@@ -79,6 +79,8 @@ static const struct codec_field takeover_fields[] = {
 	      .note = "for a volume of the manifest, the engine volume or path that is copied"),
 	FIELD(struct takeover, findings, CODEC_POINTER, .schema = &takeover_findings_schema,
 	      .note = "in the answer to a check"),
+	FIELD(struct takeover, remaps, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the engine runs with userns-remap"),
 	FIELD_END,
 };
 const struct codec_schema takeover_schema = SCHEMA(takeover);

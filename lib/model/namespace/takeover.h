@@ -54,6 +54,7 @@ struct takeover {
 	struct pairs volumes; /* key in the Compose file → engine volume */
 	struct pairs sources; /* volume of the manifest → engine volume, or absolute path */
 	struct takeover_findings *findings;
+	bool remaps; /* the engine runs with userns-remap */
 };
 struct project_ref { /* agentd.project */
 	char *ns;

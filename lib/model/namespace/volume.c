@@ -295,6 +295,8 @@ static const struct codec_field volume_step_fields[] = {
 	      .note = "digest of the bytes of all files"),
 	FIELD(struct volume_step, suspect, CODEC_STRING,
 	      .note = "the first file that differs from what was sent"),
+	FIELD(struct volume_step, mounts, CODEC_STRV, .flags = CODEC_OMIT,
+	      .note = "the mount points below a measured directory, which a copy lacks"),
 	FIELD(struct volume_step, read_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),

@@ -216,6 +216,7 @@ struct volume_step {
 	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
 			   read */
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
+	char **mounts;	/* measure: the mount points below the directory, relative to it */
 	int64_t read_ms; /* measure: this field and the next two are those of struct volume_copy */
 	bool reflink;
 	bool in_memory;

@@ -260,10 +260,13 @@ static char *line_of(const struct problem_list *list)
 	return line.size ? str_cut(line.text, STATUS_MAX_BYTES) : NULL;
 }
 
-static bool has_only_filling_disks(const struct problem_list *list)
+/* Neither a filling disk nor remapped users keep a development cluster from becoming ready. */
+static bool permits_start(const struct problem_list *list)
 {
-	for (size_t i = 0; i < list->n_problems; i++)
-		if (!list->problems[i].advisory || !list->problems[i].device)
+	for (const struct problem *at = list->problems; at < list->problems + list->n_problems;
+	     at++)
+		if (!(at->advisory && at->device) &&
+		    !streq(at->kind, problem_kind_name(PROBLEM_ENGINE_REMAPS)))
 			return false;
 	return true;
 }
@@ -274,7 +277,7 @@ char *problem_list_notification(const struct problem_list *list, const char *act
 
 	if (!line)
 		return xasprintf(PROBLEM_VARIABLE "\nSTATUS=%s", activity);
-	if (has_only_filling_disks(list))
+	if (permits_start(list))
 		return xasprintf(PROBLEM_VARIABLE "\nSTATUS=problem: %s (the daemon still works)",
 				 line);
 	return xasprintf(PROBLEM_VARIABLE "%s\nSTATUS=problem: %s", line, line);

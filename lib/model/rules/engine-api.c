@@ -38,3 +38,13 @@ int engine_api_choose(const json_t *version, struct engine_api *ret, struct fail
 	*ret = (struct engine_api){ .used = MAX2(oldest, ENGINE_API_OLDEST), .newest = newest };
 	return 0;
 }
+
+bool engine_api_remaps(const json_t *info)
+{
+	const json_t *options = json_object_get(info, "SecurityOptions");
+
+	for (size_t i = 0; i < json_array_size(options); i++)
+		if (streq(json_string_value(json_array_get(options, i)), "name=userns"))
+			return true;
+	return false;
+}

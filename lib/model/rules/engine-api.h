@@ -16,4 +16,12 @@ struct engine_api {
  * Returns 0, or a negative errno with the reason and the cure in `failure`. */
 int engine_api_choose(const json_t *version, struct engine_api *ret, struct failure *failure);
 
+#define REASON_REMAPS \
+	"runs with userns-remap, which gives volumes and their copies the wrong owners"
+#define NEXT_REMAPS                                                                            \
+	"remove userns-remap from /etc/docker/daemon.json and restart Docker; that hides its " \
+	"present volumes, so first see \"Remapped users\" in agentd(8)"
+/* Whether the engine's answer to `GET /info` shows that setting. */
+bool engine_api_remaps(const json_t *info);
+
 #endif

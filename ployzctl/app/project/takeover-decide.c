@@ -2,7 +2,9 @@
  * asks first (pure decision). */
 #include "ployzctl/app/project/project.h"
 
+#include "lib/model/rules/engine-api.h"
 #include "lib/model/rules/hostname.h"
+#include "lib/model/rules/mounts.h"
 #include "ployzctl/app/images/images.h"
 #include "ployzctl/client/compose/mounts.h"
 
@@ -74,6 +76,23 @@ int takeover_decide_machine(struct project_takeover *takeover, const struct answ
 
 /* --- the data */
 
+/* Sets `failure` for the first data that a service would lack, unless that is accepted. Takes
+ * ownership of `what`. */
+static void leave_behind(struct project *project, struct failure *failure, const char *step,
+			 char *what)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("%s; to deploy anyway, add --accept-hidden-data", step);
+
+	if (project->keeps_data && !failure_is_set(failure))
+		failure_set(failure, FAILURE_REFUSED, hint,
+			    "cannot take over the Compose project on machine %s: %s",
+			    project->takeover.found->machine, what);
+	else
+		remark(project, "warning: %s", what);
+	free(what);
+}
+
 static const char *source_of(const struct project *project, const char *volume)
 {
 	const struct pairs *labelled = &project->takeover.found->volumes;
@@ -105,7 +124,7 @@ static bool is_committed(const struct project *project, const char *volume)
 
 /* A volume of the cluster is usually newer than a project that is stopped, as after `volume adopt`.
  */
-static void add_sources(struct project *project, struct takeover *found)
+static void add_sources(struct project *project, struct takeover *found, struct failure *failure)
 {
 	for (size_t i = 0; i < project->manifest->n_volumes; i++) {
 		const char *volume = project->manifest->volumes[i].name,
@@ -119,11 +138,11 @@ static void add_sources(struct project *project, struct takeover *found)
 			       "Compose has left in %s",
 			       volume, source);
 		else if (!found->n_containers && !is_committed(project, volume))
-			remark(project,
-			       "warning: volume %s begins empty, because no container shows "
-			       "where Compose has its data; for a directory, run `docker "
-			       "compose create` on machine %s first",
-			       volume, found->machine);
+			leave_behind(project, failure,
+				     "for a directory, run `docker compose create` there first",
+				     xasprintf("volume %s begins empty, because no container shows "
+					       "where Compose has its data",
+					       volume));
 	}
 }
 
@@ -179,8 +198,8 @@ static bool keeps_target(const struct project *project, const struct service *se
 	return false;
 }
 
-static void warn_of_mounts(struct project *project, const struct original *original,
-			   const struct service *service)
+static void check_mounts(struct project *project, const struct original *original,
+			 const struct service *service, struct failure *failure)
 {
 	if (!service && original->running)
 		remark(project, "warning: container %s is stopped too, and no service replaces it",
@@ -188,6 +207,9 @@ static void warn_of_mounts(struct project *project, const struct original *origi
 	for (size_t i = 0; i < original->mounts.count; i++) {
 		const struct pair *mount = &original->mounts.items[i];
 		const bool is_file = service && settings_get(&service->files, mount->key);
+		_cleanup_free_ char *left = xasprintf(
+			"the data that container %s has at %s is not copied, and stays in %s",
+			original->name, mount->key, mount->value);
 
 		if (is_copied(project->takeover.found, mount->value) ||
 		    (service && keeps_target(project, service, mount->key)))
@@ -198,11 +220,15 @@ static void warn_of_mounts(struct project *project, const struct original *origi
 			       "what its container has written to %s on machine %s",
 			       service->name, mount->key, mount->value,
 			       project->takeover.found->machine);
-		else if (!is_file && !str_starts(mount->value, "/etc/"))
-			remark(project,
-			       "warning: the data that container %s has at %s is not "
-			       "copied, and stays in %s",
-			       original->name, mount->key, mount->value);
+		if (is_file || str_starts(mount->value, "/etc/"))
+			continue;
+		if (service && host_path_holds_data(mount->value) &&
+		    !strv_contains(original->read_only, mount->key))
+			leave_behind(project, failure,
+				     "give that path a volume of its own in the Compose file",
+				     steal(left));
+		else
+			remark(project, "warning: %s", left);
 	}
 }
 
@@ -285,11 +311,16 @@ int takeover_decide_data(struct project *project, struct failure *failure)
 		r = check_anonymous(project, project->manifest->services[i].name, failure);
 	if (r < 0 || !found)
 		return r;
-	add_sources(project, found);
+	add_sources(project, found, failure);
 	if (!found->sources.count && !takeover_running(found)) {
 		takeover_free(steal(project->takeover.found));
-		return 0;
+		return failure_is_set(failure) ? -EPERM : 0;
 	}
+	if (found->remaps)
+		return failure_set(failure, FAILURE_REFUSED, NEXT_REMAPS "; " NEXT_NO_TAKEOVER,
+				   "cannot take over the Compose project on machine %s: its "
+				   "engine " REASON_REMAPS,
+				   found->machine);
 	warn_of_volumes(project, found);
 	for (size_t i = 0; i < found->n_containers; i++) {
 		struct original *original = &found->containers[i];
@@ -298,12 +329,12 @@ int takeover_decide_data(struct project *project, struct failure *failure)
 			(struct service *)manifest_service(project->manifest, name);
 
 		original->stage = stage_of(project->manifest, name, stages);
-		warn_of_mounts(project, original, service);
+		check_mounts(project, original, service, failure);
 		if (service && original == sources_find_original(c, found, name))
 			keep_image(project, service, original);
 	}
 	node_prune(c->builds);
-	return 0;
+	return failure_is_set(failure) ? -EPERM : 0;
 }
 
 /* --- the deploy */

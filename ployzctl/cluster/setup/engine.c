@@ -69,9 +69,19 @@ static int ask(const struct setup *setup, const char *method, const char *path, 
 
 int engine_check(const struct setup *setup, struct failure *failure)
 {
+	_cleanup_(engine_reply_clear) struct engine_reply info = {};
 	struct engine_api api;
+	int r = negotiate(setup, &api, failure);
 
-	return negotiate(setup, &api, failure);
+	/* A machine that runs Ployz must be able to repair itself, and any must be able to leave.
+	 */
+	if (r < 0 || strv_contains(setup->survey.active, SETUP_TARGET) ||
+	    (!setup->cluster && !setup->token))
+		return r;
+	r = ask(setup, "GET", "/info", SETUP_STEP_USEC, &info, failure);
+	if (r >= 0 && engine_api_remaps(info.body))
+		return failure_set(failure, FAILURE_REFUSED, NEXT_REMAPS, "it " REASON_REMAPS);
+	return r;
 }
 
 /* Sends a request for each container or network that is labelled with this machine's id. */

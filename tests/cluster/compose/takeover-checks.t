@@ -1,7 +1,7 @@
 #!/bin/sh
 # test: long, 50 s; needs: compose
-# A takeover is refused while the project still runs, if its variables differ or other containers use its network. The second part
-# takes a project of podman-compose over.
+# A takeover is refused while the project still runs, if its variables differ, other containers use its network, or a disk is mounted
+# below its data. The second part takes a project of podman-compose over.
 . tests/cluster/commands/commands.sh
 
 use docker
@@ -54,6 +54,27 @@ passes 'unless it is accepted' --accept-neighbours
 ok 'and then the project is taken over' ployzctl deploy --take-over --accept-neighbours
 # shellcheck disable=SC2016 # variables of the container
 is "$(ployzctl exec app -- sh -c 'echo $KEY $MAIL' </dev/null)" 'canary-key canary-mail' 'with its values'
+
+mkdir -p "$work/album/files/media" && cd "$work/album" || exit 1
+cat >compose.yaml <<'END'
+services:
+  app:
+    image: ployz-hello:1
+    stop_grace_period: 0s
+    volumes:
+      - ./files:/data
+END
+echo index >files/index
+must inside m1 sh -c 'mount -t tmpfs disk files/media && echo photo >files/media/photo'
+must "$compose" up -d
+run ployzctl deploy --take-over
+like "$code $(docker inspect --format '{{.State.Running}}' album-app-1) $(echo "$err" | xargs -d '\n')" \
+	'^6 true .*would lack what is mounted at .*/files/media; add "' 'a disk below a data directory is refused before the stop'
+echo "      - $(echo "$err" | grep -o '"[^"]*:/data/media"')" >>compose.yaml
+must "$compose" up -d
+must ployzctl ns policy album "host_paths=$PWD/files/media"
+ok 'the printed step permits the takeover' ployzctl deploy --take-over
+is "$(ployzctl exec app -- cat /data/index /data/media/photo </dev/null | xargs)" 'index photo' 'and the service has the files of both disks'
 
 use podman
 export CONTAINER_HOST="unix://$lab/m2/run/docker.sock"

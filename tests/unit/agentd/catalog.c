@@ -79,6 +79,29 @@ static void measuring(void)
 	machine_end();
 }
 
+static void mounted_below(void)
+{
+	static const char request[] =
+		"{'namespace':'shop','volumes':['data'],'takeover':{'machine':'m1','sources':{"
+		"'data':'compose'}}}";
+	static const char measured[] = "{'state':'done','files':3,'mounts':['media']}";
+
+	machine_begin();
+	add_volumes("compose");
+	list(request, DONE);
+	job_end(job_take("compose"), measured);
+	has_part(answer.text, "\"problem\":\"the copy would lack what is mounted at",
+		 "a mount below a source prevents a takeover");
+	list(request, DONE);
+	job_end(job_take("compose"), MEASURED);
+	lacks_part(answer.text, "problem", "until it is unmounted");
+	order(SUBJECT_COPY_ADOPT, 6, ",'source':'compose'");
+	job_end(job_take("compose"), measured);
+	order(SUBJECT_COPY_ADOPT, 6, ",'source':'compose'");
+	is_step("failed", "would lack what is mounted at", "it also prevents an adoption");
+	machine_end();
+}
+
 static const struct adoption {
 	const char *name, *source;
 	int generation;
@@ -341,6 +364,7 @@ int main(void)
 	unsetenv("PLOYZ_DISK_AMPLE");
 	listing();
 	measuring();
+	mounted_below();
 	for (size_t i = 0; i < ARRAY_SIZE(adoptions); i++)
 		adopt(&adoptions[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(rooms); i++)

@@ -413,6 +413,19 @@ static void directories(void)
 	}
 }
 
+static void remapped_users(void)
+{
+	begin();
+	lacks_part(problems_after(1), "userns-remap", "an ordinary engine is no problem");
+	agentd->engine->remaps = true;
+	has_part(problems_after(1), "runs with userns-remap", "one that remaps users is");
+	search();
+	has_part(answer.text, "\"remaps\":true", "the search reports it");
+	has_part(stop_by(&d1, false), "runs with userns-remap", "the stop is refused");
+	is_project(AS_BEFORE, "and the project keeps running");
+	world_end();
+}
+
 int main(void)
 {
 	searching();
@@ -424,6 +437,7 @@ int main(void)
 	outcomes();
 	holder_dies();
 	directories();
+	remapped_users();
 	free(project);
 	return surroundings_done();
 }

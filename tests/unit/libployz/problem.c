@@ -28,6 +28,17 @@ static void test_list(void)
 	ok(strlen(cut) < 4000, "which fits into a notification");
 }
 
+static void test_remapped_users(void)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = {};
+	_cleanup_free_ char *status = nullptr;
+
+	problem_add(&list, PROBLEM_ENGINE_REMAPS, nullptr, NEXT_NONE, "it remaps");
+	status = problem_list_notification(&list, "running");
+	ok(str_starts(status, "X_PLOYZ_PROBLEMS=\nSTATUS=problem: it remaps"),
+	   "remapped users are shown, but do not prevent a start");
+}
+
 static void test_filling_disk(void)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { 0 };
@@ -137,6 +148,7 @@ int main(void)
 {
 	test_list();
 	test_filling_disk();
+	test_remapped_users();
 	test_fields();
 	test_units();
 	test_dates();

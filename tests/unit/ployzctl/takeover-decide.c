@@ -284,7 +284,34 @@ static char *describe(const struct project *project)
 	return strv_join(words, " ");
 }
 
-static void try_data(const struct data_row *row)
+#define REFUSED "cannot take over the Compose project on machine m1: "
+
+/* These run without --accept-hidden-data. */
+static const struct data_row strict_rows[] = {
+	{ "data that a service would lack is refused", DB(""),
+	  FOUND(RUNS("db", "'/x':'/srv/x'"), ""), NULL, NULL,
+	  REFUSED "the data that container shop-db-1 has at /x is not copied" },
+	{ "so is that of a second replica", DB_DATA,
+	  FOUND(RUNS("db", AT_D) "," RUNS("db", "'/d':'second'"), ""), NULL, NULL,
+	  REFUSED "the data" },
+	{ "and a directory that no container shows", DB_BIND("./uploads:/u"),
+	  FOUND("", "'old':'/old'"), NULL, NULL, REFUSED "volume dir-uploads begins empty" },
+	{ "a read-only mount may be dropped", DB(""),
+	  FOUND(ORIGINAL("db", "true", ",'mounts':{'/x':'/srv/x'},'read_only':['/x']"), ""), NULL,
+	  "db=i@id-db 0", "warning: the data" },
+	{ "so may a socket", DB(""), FOUND(RUNS("db", "'/x':'/run/a.sock'"), ""), NULL,
+	  "db=i@id-db 0", "warning: the data" },
+	{ "and a whole service", DB(""),
+	  FOUND(STOPPED("old", "'/x':'/srv/x'") "," RUNS("db", ""), ""), NULL, "db=i@id-db 1 0",
+	  "warning: the data" },
+	{ "an engine that remaps users is refused", DB(""),
+	  "{'machine':'m1','remaps':true,'containers':[" RUNS("db", "") "]}", NULL, NULL,
+	  REFUSED "its engine runs with userns-remap" },
+	{ "unless there is nothing to take over", DB(""),
+	  "{'machine':'m1','remaps':true,'containers':[" STOPPED("db", "") "]}", NULL, NULL, NULL },
+};
+
+static void try_data(const struct data_row *row, bool keeps_data)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(project_clear) struct project project = { .head = decode(&head_schema, row->head),
@@ -293,6 +320,7 @@ static void try_data(const struct data_row *row)
 	_cleanup_free_ char *result = NULL, *all = NULL;
 	char ***remarks = &project.takeover.remarks;
 
+	project.keeps_data = keeps_data;
 	translate(&project, row->file);
 	if (!project.manifest)
 		*remarks = compose_lines(&project.compose.errors);
@@ -319,7 +347,9 @@ static void data(void)
 		"{'namespace':'shop','volumes':{'anon-db-var-db':{}},'services':{'db':{'image':'i',"
 		"'mounts':[{'volume':'anon-db-var-db','target':'/var/db'}]}}}");
 	for (size_t i = 0; i < ARRAY_SIZE(data_rows); i++)
-		try_data(&data_rows[i]);
+		try_data(&data_rows[i], false);
+	for (size_t i = 0; i < ARRAY_SIZE(strict_rows); i++)
+		try_data(&strict_rows[i], true);
 	manifest_free(steal(committed));
 	remove("conf/a.txt");
 	remove("conf");
