@@ -21,15 +21,19 @@ struct image_query {
 
 static void disk_space(const struct agentd *agentd, struct agent_listed *listed)
 {
-	const char *root = agentd->engine->root;
+	const char *root = agentd->engine->root, *images = agentd->engine->images;
+	const uint64_t old_bytes = (uint64_t)old_images_totals(agentd->old_images)->bytes;
 	struct disk disk = { 0 };
 
 	listed->btrfs = agentd->config->btrfs_pool;
 	if (!root || disk_read(root, &disk) < 0)
 		return;
 	listed->disk = (uint64_t)disk_size(&disk);
-	listed->disk_free =
-		disk.free_bytes + (uint64_t)old_images_totals(agentd->old_images)->bytes;
+	listed->disk_free = disk.free_bytes + (images ? 0 : old_bytes);
+	if (!images || disk_read(images, &disk) < 0)
+		return;
+	listed->image_disk = (uint64_t)disk_size(&disk);
+	listed->image_disk_free = disk.free_bytes + old_bytes;
 }
 
 static void add_reservations(const struct agentd *agentd, struct agent_listed *listed)

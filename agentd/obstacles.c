@@ -15,11 +15,16 @@ static void add(struct agent_listed *listed, enum obstacle_scope scope, const ch
 static void add_disks(const struct agentd *agentd, struct agent_listed *listed)
 {
 	const char *root = agentd->engine->root, *state = agentd->config->daemon.state;
+	const char *images = agentd->engine->images;
 	const char *full = root ? check_disk_full(root) : NULL;
 
 	if (full)
 		add(listed, OBSTACLE_ALL, NEXT_SPACE,
 		    xasprintf("the disk of its container engine %s (%s)", full, root));
+	full = images ? check_disk_full(images) : nullptr;
+	if (full)
+		add(listed, OBSTACLE_ALL, NEXT_SPACE,
+		    xasprintf("the disk of its images %s (%s)", full, images));
 	full = check_disk_full(state);
 	if (full)
 		add(listed, OBSTACLE_ALL, NEXT_SPACE,

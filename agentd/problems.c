@@ -2,6 +2,7 @@
  * images. */
 #include "agentd/agentd.h"
 #include "agentd/deploy/takeover.h"
+#include "agentd/engine/image-store.h"
 #include "agentd/watch/disks.h"
 #include "lib/daemon/config-keys.h"
 
@@ -118,6 +119,7 @@ static void poll_all(void *userdata)
 	struct agentd *agentd = userdata;
 
 	engine_ping(agentd->engine);
+	image_store_poll(agentd->engine);
 	bridge_watch_poll(agentd);
 	address_watch_poll(agentd);
 	image_watch_poll(agentd);

@@ -120,6 +120,8 @@ static void take_listed(struct probe *probe, struct agent_listed *listed)
 	probe->btrfs = listed->btrfs;
 	probe->disk = listed->disk;
 	probe->disk_free = listed->disk_free;
+	probe->image_disk = listed->image_disk;
+	probe->image_disk_free = listed->image_disk_free;
 	probe->instances = steal(listed->instances);
 	probe->others = steal(listed->others);
 	probe->other_addresses = listed->other_addresses;

@@ -78,6 +78,7 @@ static bool copy_sizes(const struct sizes *sizes, struct volume_listed *listed)
 			continue;
 		copy->bytes = measured->bytes;
 		copy->files = measured->files;
+		copy->links = measured->links;
 		found++;
 	}
 	return found == listed->n_copies && boot_now_usec() - sizes->measured_usec < VALID_USEC &&

@@ -56,7 +56,7 @@ struct report {
 	bool reflink;
 	bool in_memory;
 	bool ended_early;
-	int64_t read_ms, disk_bytes;
+	int64_t read_ms, disk_bytes, links, free_inodes, disk_inodes;
 	uint64_t waited_usec; /* for the disk to sync, or because of the rate */
 	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
 	char suspect[600];
@@ -235,6 +235,7 @@ int files_count(const struct work *work, struct failure *failure);
 
 struct survey {
 	int64_t files;	    /* entries below the top directory */
+	int64_t links;	    /* those that are further names of an inode */
 	int64_t size_bytes; /* of the regular files; hard links count once */
 	int64_t disk_bytes;
 	char digest[DIGEST_TEXT_SIZE];	 /* of the names and metadata */

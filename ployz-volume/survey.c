@@ -169,6 +169,7 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 	if (!S_ISDIR(st->st_mode) && st->st_nlink > 1)
 		first_name = inodes_add(&s->linked, st->st_dev, st->st_ino, position);
 	s->survey->files = position;
+	s->survey->links += first_name != position;
 	if (first_name == position) {
 		s->survey->disk_bytes += st->st_blocks * S_BLKSIZE;
 		s->survey->size_bytes += S_ISREG(st->st_mode) ? st->st_size : 0;

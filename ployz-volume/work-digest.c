@@ -30,6 +30,7 @@ int work_digest(const struct work *work, struct sums *sums, struct failure *fail
 	report->total_bytes = survey.size_bytes;
 	report->disk_bytes = survey.disk_bytes;
 	report->files = survey.files;
+	report->links = survey.links;
 	memcpy(report->digest, survey.digest, sizeof(survey.digest));
 	memcpy(report->contents, survey.contents, sizeof(survey.contents));
 	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");

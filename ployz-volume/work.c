@@ -71,6 +71,7 @@ static int run_measure(const struct work *work, struct failure *failure)
 	work->report->read_ms = forecast_read_ms(&survey);
 	work->report->total_bytes = survey.disk_bytes;
 	work->report->files = survey.files;
+	work->report->links = survey.links;
 	work->report->reflink = has_reflinks();
 	r = survey_refuse(&survey, failure);
 	if (r < 0)
@@ -78,6 +79,12 @@ static int run_measure(const struct work *work, struct failure *failure)
 	r = refuse_memory(failure);
 	work->report->in_memory = r < 0 && failure->code == FAILURE_REFUSED;
 	return r;
+}
+
+static void report_inodes(const struct disk *disk, struct report *report)
+{
+	report->disk_inodes = disk_inodes(disk);
+	report->free_inodes = report->disk_inodes ? (int64_t)disk->free_inodes : 0;
 }
 
 static int run_disk(const struct work *work, struct failure *failure)
@@ -90,9 +97,7 @@ static int run_disk(const struct work *work, struct failure *failure)
 		return fail_errno(failure, -r, "examine the volume's file system");
 	report->done_bytes = (int64_t)disk.used_bytes;
 	report->total_bytes = (int64_t)disk.free_bytes;
-	report->files = (int64_t)disk.used_inodes;
-	snprintf(report->digest, sizeof(report->digest), "%llu",
-		 (unsigned long long)disk.free_inodes);
+	report_inodes(&disk, report);
 	return 0;
 }
 
@@ -230,6 +235,7 @@ static void report_room(const char *path, struct report *report)
 	}
 	report->total_bytes = (int64_t)disk.free_bytes;
 	report->disk_bytes = disk_size(&disk);
+	report_inodes(&disk, report);
 	report->reflink = statfs(parent[0] ? parent : "/", &fs) == 0 &&
 			  (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC);
 }

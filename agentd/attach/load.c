@@ -3,6 +3,7 @@
  * The archive may lack the layers of a base. If these turn out to be unavailable, the failure is
  * FAILURE_STALE, and ployzctl sends them too. */
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 
 #include <fcntl.h>
 #include <zstd.h>
@@ -325,7 +326,7 @@ static bool awaits_room(struct load *load)
 /* The engine unpacks the archive. Returns false after failing the client. */
 static bool check_engine_room(const struct load *load)
 {
-	if (disk_room_at(load->client->agentd->engine->root, CLAIM_ORDINARY) >=
+	if (disk_room_at(image_store_path(load->client->agentd->engine), CLAIM_ORDINARY) >=
 	    (UPLOAD_COPIES - 1) * (int64_t)load->size)
 		return true;
 	fail(load, FAILURE_FAILED, "free up space on that disk, then " NEXT_REPEAT,

@@ -1,6 +1,7 @@
 /* Sends requests to the container engine over its Unix socket, and words their errors. */
 #include "agentd/agentd.h"
 #include "agentd/engine/engine.h"
+#include "agentd/engine/image-store.h"
 
 #define MESSAGE_MAX 400
 
@@ -25,13 +26,14 @@ static bool repeat_creation(struct engine_request *request, const struct engine_
 char *engine_disk_message(const struct engine *engine, char *message)
 {
 	_cleanup_free_ char *text = message;
+	const bool of_root = engine->root && strstr(text, engine->root);
 
 	if (!strstr(text, "no space left on device"))
 		return steal(text);
 	return xasprintf(
 		"the container engine's disk on machine %s is full (%s): %s; " NEXT_FREE_SPACE,
 		engine->agentd->config->daemon.machine,
-		engine->root ? engine->root : engine->socket, text);
+		(of_root ? engine->root : image_store_path(engine)) ?: engine->socket, text);
 }
 
 const char *engine_disk_hint(const char *reason)

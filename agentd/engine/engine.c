@@ -1,6 +1,7 @@
 /* Engine: the connection to the container engine, its properties, and the stream of its events. */
 #include "agentd/engine/engine.h"
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 #include "agentd/engine/devices.h"
 
 #define UNIX_SCHEME "unix://"
@@ -59,6 +60,7 @@ void engine_free(struct engine *engine)
 	free(engine->version);
 	free(engine->arch);
 	free(engine->root);
+	free(engine->images);
 	free(engine->error);
 	free(engine->unsupported);
 	strv_free(engine->unenforced);
@@ -306,6 +308,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	follow_live_restore(engine, answer->json);
 	engine->in_swarm = is_in_swarm(answer->json);
 	engine->containerd = has_containerd_store(answer->json);
+	image_store_guess(engine);
 	strv_free(engine->cdi_directories);
 	engine->cdi_directories = devices_directories(answer->json, engine->version);
 	strv_free(steal(engine->unenforced));

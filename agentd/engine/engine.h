@@ -88,6 +88,8 @@ struct engine {
 	char *version;
 	char *arch;
 	char *root;	 /* the engine's data directory */
+	char *images;	 /* containerd's directory if that is on another disk, otherwise NULL */
+	bool seeks_images; /* no container has shown that directory yet */
 	char *error;	 /* why the engine is unreachable */
 	uint64_t memory; /* total memory of the machine, bytes */
 	int64_t cpus;

@@ -11,6 +11,7 @@
 
 #include "agentd/image/bases.h"
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 
 #define RECEIVE_BYTES (64u * 1024)
 #define RECEIVE_TURNS 4 /* reads per loop iteration */
@@ -338,7 +339,8 @@ static int open_archive(struct copy *copy)
  * that copy, which not every engine makes. */
 static bool has_space(struct copy *copy)
 {
-	const char *state = copy->agentd->config->daemon.state, *root = copy->agentd->engine->root;
+	const char *state = copy->agentd->config->daemon.state;
+	const char *root = image_store_path(copy->agentd->engine);
 	_cleanup_free_ char *own = disk_device(state), *engines = root ? disk_device(root) : NULL;
 	const int64_t size = (int64_t)copy->archive_size;
 	const int copies = 1 + (copy->claim != CLAIM_RECOVERY) + streq(own, engines);

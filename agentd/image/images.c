@@ -2,6 +2,7 @@
  * reports the progress. */
 #include "agentd/image/image.h"
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 #include "lib/model/rules/image-needs.h"
 
 #define PULL_LINE_MAX (64 * 1024)
@@ -423,7 +424,7 @@ static char *warn_of_room(const struct agentd *agentd)
 {
 	struct disk disk = { 0 };
 
-	if (!agentd->engine->root || disk_read(agentd->engine->root, &disk) < 0)
+	if (!agentd->engine->root || disk_read(image_store_path(agentd->engine), &disk) < 0)
 		return NULL;
 	return room_warning(agentd->config->daemon.machine,
 			    (int64_t)disk.free_bytes + old_images_totals(agentd->old_images)->bytes,
@@ -529,9 +530,11 @@ static void fail_for_room(struct image_job *job)
 	struct disk disk = { 0 };
 	_cleanup_free_ char *reserve = NULL;
 
-	if (agentd->engine->root && disk_read(agentd->engine->root, &disk) < 0)
+	if (agentd->engine->root && disk_read(image_store_path(agentd->engine), &disk) < 0)
 		disk = (struct disk){ 0 };
-	reserve = size_human((uint64_t)room_reserve(job->claim, disk_size(&disk)));
+	reserve = disk_inode_room(&disk, job->claim) < 0
+			  ? xstrdup("the last inodes")
+			  : size_human((uint64_t)room_reserve(job->claim, disk_size(&disk)));
 	fail(job, xasprintf("cannot fetch image %s: %s: %s of the disk must stay free; "
 			    "`ployzctl doctor` shows what takes the room",
 			    job->name, strerror(ENOSPC), reserve));
@@ -729,7 +732,8 @@ static void on_pull_idle(void *userdata)
 static void watch_room(void *userdata)
 {
 	struct image_job *job = userdata;
-	const int64_t room = disk_room_at(job->images->agentd->engine->root, claim_of(job));
+	const int64_t room =
+		disk_room_at(image_store_path(job->images->agentd->engine), claim_of(job));
 	int64_t done = 0, total = 0;
 
 	if (room >= 0 ||
@@ -766,7 +770,7 @@ static void ask_engine(struct image_job *job)
 
 	if (!job->idle)
 		job->idle = timer_new(agentd->daemon->loop, on_pull_idle, job);
-	job->room_before = disk_room_at(agentd->engine->root, claim_of(job));
+	job->room_before = disk_room_at(image_store_path(agentd->engine), claim_of(job));
 	arm_room(job, watch_room);
 	timer_arm(job->idle, PULL_IDLE_USEC);
 	if (naming_is_tag(job->fetched))

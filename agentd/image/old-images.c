@@ -5,6 +5,7 @@
  * one, oldest first. It also leaves agentd's own name on exactly the needed ones. Without placerd's
  * answer it changes nothing. */
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 #include "lib/model/rules/image-needs.h"
 
 #define SECOND_USEC 1000000ULL
@@ -46,9 +47,9 @@ struct old_images {
 
 static bool read_disk(const struct old_images *old, struct disk *ret)
 {
-	const char *root = old->agentd->engine->root;
+	const char *path = image_store_path(old->agentd->engine);
 
-	return root && disk_read(root, ret) == 0;
+	return path && disk_read(path, ret) == 0;
 }
 
 static bool is_short(const struct old_images *old, int64_t bytes)
@@ -56,8 +57,7 @@ static bool is_short(const struct old_images *old, int64_t bytes)
 	struct disk disk = { 0 };
 
 	return !old->budget.off && read_disk(old, &disk) &&
-	       (disk_room(&disk, CLAIM_SPARE) < bytes || disk_room(&disk, CLAIM_ORDINARY) < bytes ||
-		disk_lacks_inodes(disk_judge(&disk)));
+	       (disk_room(&disk, CLAIM_SPARE) < bytes || disk_room(&disk, CLAIM_ORDINARY) < bytes);
 }
 
 /* --- a pass */
@@ -328,7 +328,8 @@ bool old_images_make_room(struct old_images *old, int64_t bytes, enum room_claim
 		else if (old->measuring)
 			delete_for_room(old);
 	}
-	return old->ended < *pass && disk_room_at(old->agentd->engine->root, claim) < bytes;
+	return old->ended < *pass &&
+	       disk_room_at(image_store_path(old->agentd->engine), claim) < bytes;
 }
 
 void old_images_note_needed(struct old_images *old, const char *id, const char *name, bool brought)
@@ -367,7 +368,8 @@ bool old_images_share_disk(const struct old_images *old)
 {
 	const char *root = old->agentd->engine->root;
 	_cleanup_free_ char *path = root ? xasprintf("%s/volumes", root) : NULL;
-	_cleanup_free_ char *images = root ? disk_device(root) : NULL;
+	_cleanup_free_ char *images =
+		root ? disk_device(image_store_path(old->agentd->engine)) : NULL;
 	_cleanup_free_ char *volumes = root ? disk_device(path) : NULL;
 
 	return images && streq(images, volumes);

@@ -34,9 +34,18 @@ static bool check_room(struct transfer *transfer, const struct volume_step *step
 	_cleanup_free_ char *has = size_human((uint64_t)free_bytes);
 	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
 	_cleanup_free_ char *needs = size_human((uint64_t)transfer->source_bytes);
+	_cleanup_free_ char *few_inodes =
+		room_inodes_refusal((struct inode_demand){ .claim = claim_of(transfer),
+							   .files = transfer->source_inodes,
+							   .free = step->free_inodes,
+							   .total = step->disk_inodes });
 
 	transfer->warning =
 		room_warning(transfer->agentd->config->daemon.machine, left, disk_bytes);
+	if (reserve && few_inodes) {
+		transfer_fail(transfer, "delete files there, and " NEXT_REPEAT, "%s", few_inodes);
+		return false;
+	}
 	if (!reserve || left >= reserve)
 		return true;
 	transfer_fail(transfer, "free space there, and " NEXT_REPEAT,
@@ -79,8 +88,10 @@ static void on_measured(const struct volume_step *step, void *userdata)
 		return;
 	transfer->job = NULL;
 	transfer->source_bytes = MAX2(step->total_bytes, (int64_t)0);
+	transfer->source_inodes = step->files - step->links;
 	/* Only a takeover names a path, and it has checked the mounts before the stop. */
-	if (*source.name != '/' && submounts_check(&source, transfer->source, step->mounts, &why) < 0)
+	if (*source.name != '/' &&
+	    submounts_check(&source, transfer->source, step->mounts, &why) < 0)
 		transfer_fail(transfer, why.hint, "%s", why.message);
 	else
 		read_disk(transfer);

@@ -173,6 +173,7 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy, bool is
 	if (step->state == VOLUME_STEP_DONE || step->files > 0) {
 		copy->bytes = step->total_bytes;
 		copy->files = step->files;
+		copy->links = step->links;
 		copy->reflink = step->reflink;
 		copy->read_ms = step->read_ms;
 		copy->in_memory = step->in_memory;
@@ -189,6 +190,10 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	struct disk pool_disk = { 0 };
 
 	listed->disk_bytes = step->disk_bytes;
+	listed->disk_inodes = step->disk_inodes;
+	listed->superseded_inodes =
+		step->disk_inodes ? copies_superseded_inodes(agentd->copies) : 0;
+	listed->free_inodes = step->free_inodes + listed->superseded_inodes;
 	/* They may share all their blocks with the current standbys. */
 	if (step->reflink)
 		listed->superseded_bytes = 0;

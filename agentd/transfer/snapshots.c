@@ -215,7 +215,8 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	/* An empty directory takes no block on XFS and btrfs, and 0 would mean "not known". */
-	r = copies_keep(agentd->copies, order, MAX2(transfer->step.disk_bytes, (int64_t)1));
+	r = copies_keep(agentd->copies, order, MAX2(transfer->step.disk_bytes, (int64_t)1),
+			transfer->step.files - transfer->step.links);
 	if (r < 0) {
 		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
 				   strerror(-r));

@@ -113,6 +113,7 @@ struct transfer {
 	struct timer *room;	     /* set while room is made for the copy */
 	uint64_t room_pass;	     /* see old_images_make_room() */
 	int64_t source_bytes;	     /* disk space of the data to adopt */
+	int64_t source_inodes;
 	char *warning;		     /* about the room that the adoption leaves, or NULL */
 	struct timer *input;	     /* set while an import waits for the operator */
 	struct authority *authority; /* of the operator who sends an archive */

@@ -322,7 +322,8 @@ int copies_confirm(struct copies *copies, const struct volume_order *order)
 	return save(copies, record);
 }
 
-int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes)
+int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes,
+		int64_t inodes)
 {
 	struct copy_record *record = received(copies, order, COPY_KEPT);
 
@@ -331,6 +332,7 @@ int copies_keep(struct copies *copies, const struct volume_order *order, int64_t
 	record->copy.capture = codec_copy(&capture_schema, order->capture);
 	record->copy.capture->epoch = record->epoch;
 	record->copy.capture->bytes = bytes;
+	record->copy.capture->inodes = inodes;
 	return save(copies, record);
 }
 
@@ -343,6 +345,7 @@ int copies_supersede(struct copies *copies, const struct copy_record *standby, i
 	record->copy.resumable = true;
 	record->copy.expires = time_format(time_now_usec() + SUPERSEDED_KEEP_USEC);
 	record->copy.superseded_bytes = bytes;
+	record->copy.superseded_inodes = standby->copy.capture->inodes;
 	return save(copies, record);
 }
 
@@ -355,6 +358,16 @@ int64_t copies_superseded_bytes(const struct copies *copies)
 	while ((record = copies_next(copies, &cursor)))
 		bytes += record->copy.superseded_bytes;
 	return bytes;
+}
+
+int64_t copies_superseded_inodes(const struct copies *copies)
+{
+	const struct map_item *cursor = nullptr;
+	int64_t inodes = 0;
+
+	for (const struct copy_record *record; (record = copies_next(copies, &cursor));)
+		inodes += record->copy.superseded_inodes;
+	return inodes;
 }
 
 int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,

@@ -104,7 +104,8 @@ int copies_keep_partial(struct copies *copies, const struct copy_record *record)
 /* Makes a received copy confirmed. */
 int copies_confirm(struct copies *copies, const struct volume_order *order);
 /* Makes a received copy, which takes this disk space, a snapshot. */
-int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes);
+int copies_keep(struct copies *copies, const struct volume_order *order, int64_t bytes,
+		int64_t inodes);
 /* Both are for a standby that a newer one has superseded, and that takes this disk space. The first
  * makes it a partial copy, and the second keeps it until that time of the wall clock. */
 int copies_supersede(struct copies *copies, const struct copy_record *standby, int64_t bytes);
@@ -112,6 +113,7 @@ int copies_hold(struct copies *copies, const struct copy_record *standby, int64_
 		uint64_t until_usec);
 /* Returns the disk space of the superseded standbys. */
 int64_t copies_superseded_bytes(const struct copies *copies);
+int64_t copies_superseded_inodes(const struct copies *copies);
 /* Makes a standby a snapshot with this name, which no refresh replaces. */
 int copies_rename(struct copies *copies, const struct copy_record *standby, const char *name);
 /* Makes a snapshot confirmed, also one that an earlier deploy has promoted. */

@@ -1,6 +1,7 @@
 /* Measures what takes the room on one file system: the engine reports its images, and ployz-volume
  * measures one directory after another. */
 #include "agentd/agentd.h"
+#include "agentd/engine/image-store.h"
 #include "agentd/watch/disks.h"
 #include "lib/model/rules/prune.h"
 
@@ -166,7 +167,7 @@ static void on_volumes(const struct map *volumes, const char *error, void *userd
 	survey->room.incomplete = error != NULL;
 	for (struct map_item *i = NULL; volumes && (i = map_next(volumes, i));)
 		add_volume(survey, volumes, i->key);
-	if (contains(survey, survey->agentd->engine->root))
+	if (contains(survey, image_store_path(survey->agentd->engine)))
 		engine_ask_usage(survey->agentd->engine, on_usage, survey, &survey->request);
 	else
 		measure_next(survey);

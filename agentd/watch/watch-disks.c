@@ -7,9 +7,10 @@
 #define CHANGE_DIVISOR 100 /* a change by this fraction of the disk causes an earlier survey */
 #define REST_FACTOR 20	   /* a survey is followed by a pause of this many times its duration */
 
-enum place { PLACE_ENGINE, PLACE_VOLUMES, PLACE_POOL, PLACE_STATE, PLACES };
+enum place { PLACE_ENGINE, PLACE_IMAGES, PLACE_VOLUMES, PLACE_POOL, PLACE_STATE, PLACES };
 static const char *const labels[PLACES] = {
 	[PLACE_ENGINE] = "the container engine",
+	[PLACE_IMAGES] = "the engine's images",
 	[PLACE_VOLUMES] = "the volumes",
 	[PLACE_POOL] = "the btrfs pool",
 	[PLACE_STATE] = "agentd",
@@ -40,6 +41,8 @@ static char *path_of(const struct agentd *agentd, enum place place)
 	switch (place) {
 	case PLACE_ENGINE:
 		return xstrdup(root);
+	case PLACE_IMAGES:
+		return xstrdup(agentd->engine->images);
 	case PLACE_VOLUMES:
 		return root ? xasprintf("%s/volumes", root) : NULL;
 	case PLACE_POOL:
@@ -49,19 +52,6 @@ static char *path_of(const struct agentd *agentd, enum place place)
 	}
 }
 
-static int disk_of_step(const struct volume_step *step, struct disk *ret)
-{
-	int64_t free_inodes = 0;
-
-	if (!step->digest || int_parse(step->digest, 0, INT64_MAX, &free_inodes) < 0)
-		return -EBADMSG;
-	*ret = (struct disk){ .used_bytes = (uint64_t)step->done_bytes,
-			      .free_bytes = (uint64_t)step->total_bytes,
-			      .used_inodes = (uint64_t)step->files,
-			      .free_inodes = (uint64_t)free_inodes };
-	return 0;
-}
-
 static void on_disk(const struct volume_step *step, void *userdata)
 {
 	struct watched_disk *place = userdata;
@@ -69,9 +59,15 @@ static void on_disk(const struct volume_step *step, void *userdata)
 	if (step->state == VOLUME_STEP_RUNNING)
 		return;
 	place->job = NULL;
-	if (disk_of_step(step, &place->disk) < 0)
-		log_debug("cannot read the free space at %s: %s", place->path,
-			  step->reason ? step->reason : "the answer of ployz-volume is invalid");
+	if (step->state == VOLUME_STEP_FAILED)
+		log_debug("cannot read the free space at %s: %s", place->path, step->reason ?: "");
+	else
+		place->disk = (struct disk){
+			.used_bytes = (uint64_t)step->done_bytes,
+			.free_bytes = (uint64_t)step->total_bytes,
+			.used_inodes = (uint64_t)(step->disk_inodes - step->free_inodes),
+			.free_inodes = (uint64_t)step->free_inodes,
+		};
 }
 
 static void locate(struct disk_watch *watch)
@@ -102,7 +98,8 @@ static void refresh(struct disk_watch *watch)
 {
 	struct watched_disk *places = watch->places;
 
-	if (!places->first || !streq(places[PLACE_ENGINE].path, watch->agentd->engine->root))
+	if (!places->first || !streq(places[PLACE_ENGINE].path, watch->agentd->engine->root) ||
+	    !streq(places[PLACE_IMAGES].path, watch->agentd->engine->images))
 		locate(watch);
 	for (struct watched_disk *place = places; place < places + PLACES; place++) {
 		int r = -ENOENT;
@@ -213,11 +210,14 @@ json_t *disk_watch_status(const struct disk_watch *watch)
 	const struct old_totals *old = old_images_totals(agentd->old_images);
 	const int64_t room = (int64_t)disk.free_bytes + copies_superseded_bytes(agentd->copies) +
 			     old_images_volume_bytes(agentd->old_images);
+	const uint64_t inodes =
+		disk.free_inodes + (uint64_t)copies_superseded_inodes(agentd->copies);
 
-	return json_pack("{s:I, s:I, s:I, s:I, s:I}", "disk_bytes", (json_int_t)disk_size(&disk),
-			 "free_bytes", (json_int_t)room, "old_images", (json_int_t)old->count,
-			 "left_images", (json_int_t)old->n_left, "left_bytes",
-			 (json_int_t)old->left_bytes);
+	return json_pack(
+		"{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "disk_bytes", (json_int_t)disk_size(&disk),
+		"disk_inodes", (json_int_t)disk_inodes(&disk), "free_inodes", (json_int_t)inodes,
+		"free_bytes", (json_int_t)room, "old_images", (json_int_t)old->count, "left_images",
+		(json_int_t)old->n_left, "left_bytes", (json_int_t)old->left_bytes);
 }
 
 struct disk_watch *disk_watch_new(struct agentd *agentd)

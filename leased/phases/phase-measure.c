@@ -147,12 +147,16 @@ static void warn_of_refresh(struct rollout *r, const struct move_survey *surveys
 		const int64_t room = move_room(&surveys[i]);
 		const int64_t refresh = move_needed(surveys, r->n_moves, &surveys[i]);
 		int64_t needed = refresh;
+		struct inode_demand inodes = move_inodes(surveys, r->n_moves, &surveys[i]);
 
 		for (size_t j = 0; j < r->n_moves; j++)
 			if (surveys[j].driver == surveys[i].driver && !move_refreshes(&surveys[j]))
 				needed += r->moves[j]->evidence->bytes;
-		if (room >= 0 && !room_permits_refresh(room - (needed - refresh), refresh,
-						       move_disk_bytes(&surveys[i])))
+		inodes.free -= inodes.refreshes ? 0 : inodes.files;
+		inodes.refreshes = true;
+		if (room_inodes_left(inodes) < 0 ||
+		    (room >= 0 && !room_permits_refresh(room - (needed - refresh), refresh,
+							move_disk_bytes(&surveys[i]))))
 			rollout_note(r,
 				     "warning: machine %s has room for the standby of volume %s, "
 				     "but not for a refresh, which needs a second copy; free space "

@@ -15,7 +15,6 @@
 #define FULL_BYTES (4ull << 20) /* a full disk has less than this, and at most 1 %, free */
 #define FULL_PERCENT 99
 #define FILLING_PERCENT 90
-#define BYTES_PER_INODE (16ull << 10) /* the default of ext4 */
 
 /* Columns of /proc/self/mountinfo. */
 enum { MOUNT_DEVICE = 2, MOUNT_POINT = 4 };
@@ -40,9 +39,24 @@ int64_t disk_size(const struct disk *disk)
 	return (int64_t)(disk->used_bytes + disk->free_bytes);
 }
 
+int64_t disk_inodes(const struct disk *disk)
+{
+	return disk->free_inodes < INT64_MAX / 2 ? (int64_t)(disk->used_inodes + disk->free_inodes)
+						 : 0;
+}
+
+int64_t disk_inode_room(const struct disk *disk, enum room_claim claim)
+{
+	return room_inodes_left((struct inode_demand){
+		.claim = claim, .free = (int64_t)disk->free_inodes, .total = disk_inodes(disk) });
+}
+
 int64_t disk_room(const struct disk *disk, enum room_claim claim)
 {
-	return (int64_t)disk->free_bytes - room_reserve(claim, disk_size(disk));
+	const int64_t bytes = (int64_t)disk->free_bytes - room_reserve(claim, disk_size(disk));
+	const int64_t inodes = disk_inode_room(disk, claim);
+
+	return inodes < 0 ? MIN2(bytes, inodes * ROOM_INODE_BYTES) : bytes;
 }
 
 int64_t disk_room_at(const char *path, enum room_claim claim)
@@ -68,7 +82,7 @@ enum disk_state disk_judge(const struct disk *disk)
 	if (percent >= FILLING_PERCENT && disk->free_bytes < room_ample_bytes())
 		return DISK_FEW_BYTES;
 	if (disk_percent(disk->used_inodes, disk->free_inodes) >= FILLING_PERCENT &&
-	    disk->free_inodes < room_ample_bytes() / BYTES_PER_INODE)
+	    disk->free_inodes < room_ample_bytes() / ROOM_INODE_BYTES)
 		return DISK_FEW_INODES;
 	return DISK_GOOD;
 }
@@ -141,7 +155,8 @@ struct pairs disk_mounts_below(const char *path)
 
 		if (count > MOUNT_POINT && str_starts(columns[MOUNT_POINT], prefix) &&
 		    columns[MOUNT_POINT][strlen(prefix)])
-			pairs_add(&mounts, columns[MOUNT_POINT] + strlen(prefix), columns[count - 1]);
+			pairs_add(&mounts, columns[MOUNT_POINT] + strlen(prefix),
+				  columns[count - 1]);
 	}
 	return mounts;
 }

@@ -15,7 +15,11 @@ enum disk_state { DISK_GOOD, DISK_FEW_INODES, DISK_FEW_BYTES, DISK_NO_INODES, DI
 /* Returns 0 or a negative errno. */
 int disk_read(const char *path, struct disk *ret);
 int64_t disk_size(const struct disk *disk);
-/* Returns the bytes that work with this claim may take; negative: it has taken too many. */
+/* Returns the number of all inodes, or 0 if there is no limit. */
+int64_t disk_inodes(const struct disk *disk);
+/* Returns the inodes that work with this claim may take; negative: it has taken too many. */
+int64_t disk_inode_room(const struct disk *disk, enum room_claim claim);
+/* The same in bytes. The result is also negative if the work has taken too many inodes. */
 int64_t disk_room(const struct disk *disk, enum room_claim claim);
 /* The same for the disk of a path, or INT64_MAX if that is NULL or cannot be read. */
 int64_t disk_room_at(const char *path, enum room_claim claim);

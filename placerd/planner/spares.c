@@ -57,8 +57,10 @@ static bool can_take(const struct placing *placing, const struct host *host)
 	const struct image_seen *seen =
 		build_on(placing, &placing->build, placing->source) ?: &unknown;
 	const struct probe *probe = host->view->probe;
-	const uint64_t reserve = (uint64_t)room_reserve(CLAIM_SPARE, (int64_t)probe->disk);
-	const uint64_t room = probe->disk_free - MIN2(probe->disk_free, reserve);
+	const uint64_t left = probe->image_disk ? probe->image_disk_free : probe->disk_free;
+	const uint64_t reserve =
+		(uint64_t)room_reserve(CLAIM_SPARE, (int64_t)(probe->image_disk ?: probe->disk));
+	const uint64_t room = left - MIN2(left, reserve);
 
 	return arch_runs(probe->arch, seen->arch ?: placing->source->view->probe->arch) &&
 	       (!probe->disk || room / 2 > (uint64_t)seen->bytes);

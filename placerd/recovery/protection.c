@@ -177,6 +177,11 @@ bool protection_needs_sizes(const struct recovery_input *input, const struct mac
 
 	if (!machine->copies->n_copies || room < 0)
 		return false;
+	if (room_inodes_left((struct inode_demand){ .files = machine->copies->disk_inodes -
+							     machine->copies->free_inodes,
+						    .free = machine->copies->free_inodes,
+						    .total = machine->copies->disk_inodes }) < 0)
+		return true;
 	if (!request->protection && least_room(&input->cluster) < room_for_copy(used))
 		return true;
 	if (!request->offsite)

@@ -126,6 +126,8 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		probe->memory_free = bytes(value);
 	else if (streq(key, "disk"))
 		probe->disk_free = bytes(value);
+	else if (streq(key, "image-disk"))
+		probe->image_disk = 10ull << 30, probe->image_disk_free = bytes(value);
 	else if (streq(key, "cpus"))
 		probe->cores = strtol(value, NULL, 10);
 	else if (streq(key, "arch"))

@@ -248,6 +248,7 @@ struct agent_listed {
 	char *arch;
 	uint64_t disk;
 	uint64_t disk_free;
+	uint64_t image_disk, image_disk_free; /* 0 unless the images are on another disk */
 	bool btrfs;		    /* it has a pool for volumes with that driver */
 	struct instance *instances; /* includes candidates and stopped instances */
 	size_t n_instances;

@@ -44,6 +44,7 @@ struct probe {
 	uint64_t memory_free; /* bytes available (MemAvailable) */
 	uint64_t disk;	      /* size in bytes of the file system that holds the engine's data */
 	uint64_t disk_free;
+	uint64_t image_disk, image_disk_free; /* 0 unless the images are on another disk */
 	bool btrfs;  /* it has a pool for volumes with that driver */
 	bool engine; /* whether the engine is reachable */
 	char *engine_version;

@@ -35,6 +35,8 @@ const char *const step_state_names[] = { "running", "done", "failed", NULL };
 
 #define FLAG(type, member, note_) \
 	FIELD(type, member, CODEC_BOOL, .flags = CODEC_OMIT, .note = note_)
+#define COUNT(type, member, note_) \
+	FIELD(type, member, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX, .note = note_)
 #define ORIGIN(type) \
 	FIELD(type, origin, CODEC_NAME, .note = "namespace of a copy that the deploy only reads")
 
@@ -54,6 +56,7 @@ static const struct codec_field capture_fields[] = {
 	      .note = "the site of the mark that it has left at its source"),
 	FIELD(struct capture, bytes, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
 	      .note = "its disk space"),
+	COUNT(struct capture, inodes, "its inodes"),
 	FIELD(struct capture, held, CODEC_STRING, .max = 40,
 	      .note = "until when a standby stays whose volume has lost most of its data"),
 	FIELD_END,
@@ -108,6 +111,7 @@ static const struct codec_field volume_copy_fields[] = {
 	      .note = "when the partial copy of a failed deploy is deleted"),
 	FIELD(struct volume_copy, superseded_bytes, CODEC_INT, .flags = CODEC_OMIT,
 	      .max = INT64_MAX, .note = "disk space of a partial copy that was a standby"),
+	COUNT(struct volume_copy, superseded_inodes, "its inodes"),
 	FIELD(struct volume_copy, age, CODEC_POINTER, .schema = &data_age_schema,
 	      .note = "the last write of its volume that it has"),
 	FIELD(struct volume_copy, marks, CODEC_POINTER, .schema = &capture_marks_schema,
@@ -122,6 +126,7 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, promoted, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
 	      .note = "epoch of the deploy that has promoted it from a snapshot"),
 	FIELD(struct volume_copy, users, CODEC_STRV, .note = "containers that mount the copy"),
+	COUNT(struct volume_copy, links, "entries that are further names of an inode"),
 	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "disk space in use; absent: not measured"),
 	FIELD(struct volume_copy, files, CODEC_INT, OPTIONAL_COUNT, .note = "absent: not measured"),
@@ -161,6 +166,9 @@ static const struct codec_field volume_listed_fields[] = {
 	      .note = "space for new volumes, with that of old images; absent: unknown"),
 	FIELD(struct volume_listed, disk_bytes, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
 	      .note = "the size of that disk"),
+	COUNT(struct volume_listed, disk_inodes, "its inodes; absent: no limit is known"),
+	COUNT(struct volume_listed, free_inodes, "inodes for new volumes"),
+	COUNT(struct volume_listed, superseded_inodes, "those that superseded standbys take"),
 	FIELD(struct volume_listed, pool_disk_bytes, CODEC_INT, .flags = CODEC_OMIT,
 	      .max = INT64_MAX, .note = "the size of the btrfs pool"),
 	FIELD(struct volume_listed, pool_bytes, CODEC_INT, OPTIONAL_COUNT,
@@ -289,6 +297,9 @@ static const struct codec_field volume_step_fields[] = {
 	      .note = "for send: the time without the waits for a sync and for the rate"),
 	FIELD(struct volume_step, disk_bytes, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX,
 	      .note = "for confirm: disk space in use"),
+	COUNT(struct volume_step, links, "entries that are further names of an inode"),
+	COUNT(struct volume_step, disk_inodes, "of the file system; absent: it has no limit"),
+	COUNT(struct volume_step, free_inodes, "the free ones"),
 	FIELD(struct volume_step, digest, CODEC_STRING,
 	      .note = "for confirm: digest of the names and metadata"),
 	FIELD(struct volume_step, contents, CODEC_STRING,

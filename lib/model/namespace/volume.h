@@ -51,6 +51,7 @@ struct capture {
 	bool written;  /* a deploy that promoted it has started a container on it */
 	char *mark;    /* the site of the mark that it has left at its source, or NULL */
 	int64_t bytes; /* its disk space; 0: not known */
+	int64_t inodes; /* 0: not known */
 	/* For a standby whose volume has since lost most of its data: when it is deleted; RFC 3339.
 	 */
 	char *held;
@@ -85,6 +86,7 @@ struct volume_copy {
 	bool resumable;		 /* in COPY_RECEIVING: a later deploy may continue from its files */
 	char *expires; /* for such a copy whose deploy has failed: when it is deleted; RFC 3339 */
 	int64_t superseded_bytes; /* for such a copy that was a standby: its disk space */
+	int64_t superseded_inodes; /* 0: not known */
 	struct data_age *age;	  /* NULL: it is live or a snapshot, or from an earlier release */
 	/* The remaining fields are observed, and never stored. */
 	struct capture_marks *marks; /* NULL: it has none */
@@ -98,6 +100,7 @@ struct volume_copy {
 	char **users;	  /* names of the containers that mount it, running or not */
 	int64_t bytes;	  /* disk space in use; -1: not measured */
 	int64_t files;	  /* -1: not measured */
+	int64_t links;	  /* those of the files that are further names of an inode */
 	int64_t read_ms;  /* time to read the files that have changed in the last minute */
 	char *error;	  /* why it cannot be measured or moved, or NULL */
 	bool absent;	  /* only its state is left; the engine has no such volume */
@@ -126,6 +129,8 @@ struct volume_listed {
 	int64_t superseded_bytes; /* the part of it that is free only once superseded standbys are
 				     deleted */
 	int64_t disk_bytes;	  /* the size of that disk; 0: not known */
+	/* The same three for inodes; all are 0 if the disk has no limit, or it is not known. */
+	int64_t free_inodes, superseded_inodes, disk_inodes;
 	int64_t pool_bytes;	  /* free space for the driver btrfs; -1: see `pool_problem` */
 	int64_t pool_disk_bytes;  /* the size of the pool; 0: not known */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
@@ -212,6 +217,8 @@ struct volume_step {
 	int64_t elapsed_ms;
 	int64_t work_ms;    /* send: the part that a final pass would need too; 0: not known */
 	int64_t disk_bytes; /* confirm: disk space in use */
+	int64_t links;	    /* measure, confirm: as in struct volume_copy */
+	int64_t free_inodes, disk_inodes; /* check, disk: as in struct volume_listed */
 	char *digest;	    /* confirm: digest of the names and metadata */
 	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
 			   read */

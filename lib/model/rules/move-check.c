@@ -349,8 +349,35 @@ int64_t move_reserve(const struct move_survey *surveys, size_t count,
 	return room_reserve(survey->claim, move_disk_bytes(survey));
 }
 
+static int64_t inodes_of(const struct volume_copy *copy)
+{
+	return copy ? MAX2(copy->files - copy->links, (int64_t)0) : 0;
+}
+
+struct inode_demand move_inodes(const struct move_survey *surveys, size_t count,
+				const struct move_survey *survey)
+{
+	const bool is_limited = takes_space(survey) && survey->driver != VOLUME_BTRFS;
+	struct inode_demand demand = { .claim = survey->claim,
+				       .refreshes = move_refreshes(survey),
+				       .free = survey->target->free_inodes,
+				       .total = is_limited ? survey->target->disk_inodes : 0 };
+
+	for (const struct move_survey *s = surveys; s < surveys + count; s++) {
+		const struct volume_copy *partial =
+			resumed_bytes(s) ? move_partial(s->target, s->to_ns, s->volume) : nullptr;
+
+		if (takes_space_beside(s, survey))
+			demand.files +=
+				MAX2(inodes_of(move_source(s)) - inodes_of(partial), (int64_t)0);
+	}
+	return demand;
+}
+
 static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)
 {
+	if (room_inodes_left(move_inodes(surveys, count, survey)) < 0)
+		return false;
 	return move_room(survey) < 0 ||
 	       move_room(survey) >=
 		       move_needed(surveys, count, survey) + move_reserve(surveys, count, survey);
@@ -369,17 +396,18 @@ char *move_room_warning(const struct move_survey *surveys, size_t count, size_t 
 			    move_disk_bytes(survey));
 }
 
-/* Returns the disk space of the superseded standby from which the copy continues. */
-static int64_t reused_bytes(const struct move_survey *survey)
+/* Returns the bytes or the inodes of the superseded standby from which the copy continues. */
+static int64_t reused(const struct move_survey *survey, bool inodes)
 {
 	const struct volume_listed *listed = survey->target;
-	int64_t bytes = 0;
+	int64_t sum = 0;
 
 	for (size_t i = 0; move_is_resumable(survey) && i < listed->n_copies; i++)
 		if (streq(listed->copies[i].ns, survey->to_ns) &&
 		    streq(listed->copies[i].volume, survey->volume))
-			bytes += listed->copies[i].superseded_bytes;
-	return bytes;
+			sum += inodes ? listed->copies[i].superseded_inodes
+				      : listed->copies[i].superseded_bytes;
+	return sum;
 }
 
 int64_t move_new_bytes(const struct move_survey *surveys, size_t count,
@@ -389,13 +417,20 @@ int64_t move_new_bytes(const struct move_survey *surveys, size_t count,
 
 	for (size_t i = 0; i < count; i++)
 		if (streq(surveys[i].to, survey->to))
-			bytes -= reused_bytes(&surveys[i]);
+			bytes -= reused(&surveys[i], false);
 	return MAX2(bytes, (int64_t)0);
 }
 
 bool move_fits_beside(const struct move_survey *surveys, size_t count,
 		      const struct move_survey *survey)
 {
+	struct inode_demand demand = move_inodes(surveys, count, survey);
+
+	demand.free -= survey->target->superseded_inodes;
+	for (size_t i = 0; i < count; i++)
+		demand.free += streq(surveys[i].to, survey->to) ? reused(&surveys[i], true) : 0;
+	if (room_inodes_left(demand) < 0)
+		return false;
 	return survey->driver == VOLUME_BTRFS || move_room(survey) < 0 ||
 	       move_room(survey) - survey->target->superseded_bytes >=
 		       move_new_bytes(surveys, count, survey) +
@@ -414,16 +449,20 @@ bool move_refreshes(const struct move_survey *survey)
 	return false;
 }
 
-static int refuse_space(const struct move_survey *survey, int64_t needed, int64_t reserve,
-			struct failure *failure)
+static int refuse_space(const struct move_survey *surveys, size_t count,
+			const struct move_survey *survey, struct failure *failure)
 {
+	const int64_t needed = move_needed(surveys, count, survey);
+	const int64_t reserve = move_reserve(surveys, count, survey);
 	_cleanup_free_ char *needs = size_human((uint64_t)needed);
 	_cleanup_free_ char *has = size_human((uint64_t)move_room(survey));
 	_cleanup_free_ char *kept = size_human((uint64_t)reserve);
 	_cleanup_free_ char *beside = xasprintf(", and %s must stay free", kept);
-	_cleanup_free_ char *reason = xasprintf("%s of disk space is free%s, but the %s needs %s",
-						has, move_room(survey) >= needed ? beside : "",
-						survey->role == ROLE_MOVE ? "move" : "copy", needs);
+	_cleanup_free_ char *reason =
+		room_inodes_refusal(move_inodes(surveys, count, survey))
+			?: xasprintf("%s of disk space is free%s, but the %s needs %s", has,
+				     move_room(survey) >= needed ? beside : "",
+				     survey->role == ROLE_MOVE ? "move" : "copy", needs);
 
 	if (move_refreshes(survey))
 		return failure_set(failure, FAILURE_REFUSED,
@@ -455,8 +494,7 @@ int move_check(struct move_survey *surveys, size_t count, struct failure *failur
 				       !fits(surveys, count, &surveys[i]));
 	for (size_t i = 0; r == 0 && i < count; i++)
 		if (!surveys[i].in_place && !fits(surveys, count, &surveys[i]))
-			r = refuse_space(&surveys[i], move_needed(surveys, count, &surveys[i]),
-					 move_reserve(surveys, count, &surveys[i]), failure);
+			r = refuse_space(surveys, count, &surveys[i], failure);
 	return r;
 }
 

@@ -80,6 +80,9 @@ int64_t move_needed(const struct move_survey *surveys, size_t count,
 /* Returns the bytes that must stay free beside them. */
 int64_t move_reserve(const struct move_survey *surveys, size_t count,
 		     const struct move_survey *survey);
+/* Returns what they need of that disk's inodes. */
+struct inode_demand move_inodes(const struct move_survey *surveys, size_t count,
+				const struct move_survey *survey);
 /* Returns those that they need beyond the superseded standbys from which they continue. */
 int64_t move_new_bytes(const struct move_survey *surveys, size_t count,
 		       const struct move_survey *survey);

@@ -58,10 +58,19 @@ static int largest_first(const void *a, const void *b)
 	return strcmp(x->volume, y->volume);
 }
 
-/* Returns the bytes that the target has left with this snapshot; negative: it lacks them. */
+static int64_t inodes_left(struct choice *choice, const struct move_survey *survey)
+{
+	choice->placed[choice->n_placed] = *survey;
+	return room_inodes_left(move_inodes(choice->placed, choice->n_placed + 1, survey));
+}
+
+/* Returns the bytes that the target has left with this snapshot; negative: it lacks them, or
+ * inodes. */
 static int64_t room_left(struct choice *choice, const struct move_survey *survey)
 {
 	choice->placed[choice->n_placed] = *survey;
+	if (inodes_left(choice, survey) < 0)
+		return inodes_left(choice, survey) * ROOM_INODE_BYTES;
 	return move_room(survey) - move_needed(choice->placed, choice->n_placed + 1, survey) -
 	       move_reserve(choice->placed, choice->n_placed + 1, survey);
 }
@@ -87,16 +96,18 @@ static struct move_survey best_site(struct choice *choice, const struct move_sur
 	return best;
 }
 
-static int refuse(const struct move_survey *best, int64_t lacking, struct failure *failure)
+static int refuse(const struct move_survey *best, int64_t bytes, int64_t inodes,
+		  struct failure *failure)
 {
-	_cleanup_free_ char *size = size_human((uint64_t)lacking);
+	_cleanup_free_ char *size =
+		inodes > 0 ? xasprintf("%lld", (long long)inodes) : size_human((uint64_t)bytes);
 
 	return failure_set(
 		failure, FAILURE_REFUSED,
 		"free that space (`ployzctl volume ls` shows old copies), or add a machine",
 		"cannot back up volume %s/%s: no machine has room for its snapshot, and "
-		"machine %s lacks %s of disk space",
-		best->ns, best->volume, best->to, size);
+		"machine %s lacks %s %s",
+		best->ns, best->volume, best->to, size, inodes > 0 ? "inodes" : "of disk space");
 }
 
 /* Returns the machine with the newest standby that a backup may refresh, or NULL. A volume that has
@@ -210,7 +221,7 @@ static int place_all(struct choice *choice, const struct head *head, struct move
 		const int64_t left = room_left(choice, &best);
 
 		if (left < 0)
-			return refuse(&best, -left, failure);
+			return refuse(&best, -left, -inodes_left(choice, &best), failure);
 		choice->placed[choice->n_placed++] = best;
 	}
 	return 0;

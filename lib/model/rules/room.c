@@ -62,3 +62,32 @@ char *room_warning(const char *machine, int64_t left, int64_t disk_bytes)
 			 "doctor` then shows what takes the room",
 			 machine, size);
 }
+
+static int64_t inodes_needed(struct inode_demand demand)
+{
+	return demand.files + demand.files / MARGIN_DIVISOR;
+}
+
+static int64_t inodes_reserved(struct inode_demand demand)
+{
+	const int64_t bytes = MIN2(demand.total, INT64_MAX / ROOM_INODE_BYTES) * ROOM_INODE_BYTES;
+
+	if (demand.refreshes && inodes_needed(demand) < demand.free / SMALL_REFRESH_DIVISOR)
+		return 0;
+	return room_reserve(demand.claim, bytes) / ROOM_INODE_BYTES;
+}
+
+int64_t room_inodes_left(struct inode_demand demand)
+{
+	return demand.total > 0 ? demand.free - inodes_needed(demand) - inodes_reserved(demand)
+				: INT64_MAX;
+}
+
+char *room_inodes_refusal(struct inode_demand demand)
+{
+	if (room_inodes_left(demand) >= 0)
+		return nullptr;
+	return xasprintf("%lld inodes are free, and %lld must stay free, but the copy needs %lld",
+			 (long long)MAX2(demand.free, (int64_t)0),
+			 (long long)inodes_reserved(demand), (long long)inodes_needed(demand));
+}

@@ -18,4 +18,18 @@ enum room_claim room_claim_of(const char *verb);
 /* Returns a warning if `left` is less than a tenth of the disk, or NULL. The caller frees it. */
 char *room_warning(const char *machine, int64_t left, int64_t disk_bytes);
 
+/* The same rule holds for inodes, each of which counts as this much; the default of ext4. */
+constexpr int64_t ROOM_INODE_BYTES = 16 << 10;
+struct inode_demand {
+	enum room_claim claim;
+	bool refreshes; /* the work replaces a standby */
+	int64_t files;	/* that the work copies; hard links count once */
+	int64_t free;
+	int64_t total; /* 0: the disk has no limit, or it is not known */
+};
+/* Returns the inodes that are left beyond the reserve; negative: the work lacks them. */
+int64_t room_inodes_left(struct inode_demand demand);
+/* Returns the reason if it lacks them, and otherwise NULL. The caller frees it. */
+char *room_inodes_refusal(struct inode_demand demand);
+
 #endif

@@ -33,8 +33,7 @@ enum job_kind {
 	JOB_EXPORT,  /* sends a tar archive */
 	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
 	JOB_FILES,   /* reports the number and a digest of the files and links, without a sync */
-	/* Reports the file system of `path`: `done_bytes` are used, `total_bytes` are free, `files`
-	 * are the used inodes, and `digest` is the number of free ones. */
+	/* Reports the file system of `path`: `done_bytes` are used, and `total_bytes` are free. */
 	JOB_DISK,
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,

@@ -294,7 +294,7 @@ struct standby_site {
 	bool failed; /* the obstacle is a fault, and not a lack of machines or room */
 	/* The costs of a first standby. The first of the volumes that fail over together has all.
 	 */
-	int64_t bytes;
+	int64_t bytes, inodes;
 	uint64_t pause_usec;
 };
 struct standby_sites {

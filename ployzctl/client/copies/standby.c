@@ -159,13 +159,26 @@ static int check_spare_room(const struct group *group, const char *machine,
 	const int64_t needed = move_needed(first, moves_count(moves), first);
 	const bool exists = streq(machine, group->refreshed);
 	int64_t room = move_room(first);
-	_cleanup_free_ char *size = NULL;
+	struct inode_demand inodes = move_inodes(first, moves_count(moves), first);
+	_cleanup_free_ char *size = NULL, *few_inodes = nullptr;
 
 	for (size_t i = 0; i < group->sites->count; i++)
-		if (streq(group->sites->items[i].machine, machine))
+		if (streq(group->sites->items[i].machine, machine)) {
 			room -= group->sites->items[i].bytes;
-	if (!exists)
+			inodes.free -= group->sites->items[i].inodes;
+		}
+	if (!exists) {
 		room -= needed;
+		inodes.free -= inodes.files;
+	}
+	inodes.claim = CLAIM_SPARE;
+	inodes.refreshes = exists;
+	few_inodes = room_inodes_refusal(inodes);
+	if (few_inodes) {
+		failure_set(failure, FAILURE_REFUSED, "delete files there",
+			    "when a standby on machine %s is refreshed, %s", machine, few_inodes);
+		return -ENOSPC;
+	}
 	size = size_human((uint64_t)MAX2(room - needed, (int64_t)0));
 	if (exists ? !room_permits_refresh(room, needed, move_disk_bytes(first))
 		   : room - needed < room_reserve(CLAIM_SPARE, move_disk_bytes(first))) {
@@ -175,6 +188,7 @@ static int check_spare_room(const struct group *group, const char *machine,
 		return -ENOSPC;
 	}
 	site->bytes = exists ? 0 : needed;
+	site->inodes = exists ? 0 : inodes.files;
 	site->pause_usec = move_pause_usec(first, moves_count(moves), false);
 	return 0;
 }

@@ -12,9 +12,9 @@ static int64_t figure(const struct observed *observed, const char *key)
 }
 
 /* Returns the disk space of the namespace's standbys on the machine, which are refreshed together.
- * It is 0 if the volume has none there. */
+ * It is 0 if the volume has none there. Their inodes are added to `inodes`. */
 static int64_t standby_bytes(const struct workload *workload, const struct head *head,
-			     const struct head_volume *volume, const char *machine)
+			     const struct head_volume *volume, const char *machine, int64_t *inodes)
 {
 	int64_t sum = 0;
 	bool found = false;
@@ -26,6 +26,7 @@ static int64_t standby_bytes(const struct workload *workload, const struct head 
 		    !ancestry_is_standby(head_volume(head, copy->volume, NULL), copy))
 			continue;
 		sum += MAX2(copy->capture->bytes, (int64_t)1);
+		*inodes += copy->capture->inodes;
 		found |= streq(copy->volume, volume->name);
 	}
 	return found ? sum : 0;
@@ -36,8 +37,15 @@ const char *status_full_site(const struct status *status, const struct head *hea
 {
 	for (size_t i = 0; volume->driver != VOLUME_BTRFS && i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
-		const int64_t bytes = standby_bytes(&status->workload, head, volume, o->machine);
+		struct inode_demand inodes = { .claim = CLAIM_SPARE,
+					       .refreshes = true,
+					       .free = figure(o, "free_inodes"),
+					       .total = figure(o, "disk_inodes") };
+		const int64_t bytes =
+			standby_bytes(&status->workload, head, volume, o->machine, &inodes.files);
 
+		if (bytes && room_inodes_left(inodes) < 0)
+			return o->machine;
 		if (bytes && figure(o, "disk_bytes") &&
 		    !room_permits_refresh(figure(o, "free_bytes"), room_for_copy(bytes),
 					  figure(o, "disk_bytes")))

@@ -41,14 +41,15 @@ truncate -s 64M "$from/sparse"
 echo 0 | tee "$from/mapped" "$from/quiet" "$from/moved/file" >"$from/dir/other"
 run job measure "$from"
 is "$(final 1 files) $(final 1 total_bytes)" "9 $(du -sB1 "$from" | cut -f 1)" 'the measurement agrees with du'
+is "$(final 1 links)" 1 'it counts the further names of a file'
 mkdir -p "$disk/outer/a/two words" "$disk/outer-disk" && ln -s outer "$disk/link"
 mount -t tmpfs none "$disk/outer-disk" && mount --bind "$disk/outer-disk" "$disk/outer/a/two words"
 run job measure "$disk/link"
 like "$out" '"mounts":\["a/two words"\]' 'it reports the mounts below the directory'
 umount "$disk/outer/a/two words" "$disk/outer-disk"
 run job disk "$from"
-free_inodes=$(echo "$out" | sed -n 's/.*"digest":"\([0-9]*\)".*/\1/p')
-is "$(($(final 1 files) + free_inodes))" "$(stat -f -c %c "$from")" 'the used and free inodes are those of the file system'
+is "$(final 1 disk_inodes)" "$(stat -f -c %c "$from")" 'the inodes are those of the file system'
+ok 'and some of them are free' [ "$(final 1 free_inodes)" -gt 0 ]
 
 # --- passes
 

@@ -190,6 +190,19 @@ static void adopt_with_room(const struct adoption_room *row)
 	machine_end();
 }
 
+static void adopt_without_inodes(void)
+{
+	machine_begin();
+	add_volumes("compose");
+	order(SUBJECT_COPY_ADOPT, 6, ",'source':'compose'");
+	job_end(job_take("compose"), "{'state':'done','files':30,'links':20}");
+	job_end(job_take("\"disk\""),
+		"{'state':'done','total_bytes':1000000,'disk_inodes':100,'free_inodes':34}");
+	order(SUBJECT_COPY_ADOPT, 6, ",'source':'compose'");
+	is_step("failed", "25 must stay free, but the copy needs 10", "an adoption leaves inodes");
+	machine_end();
+}
+
 #define ROW(machine, generation) \
 	"[{'name':'data','machine':'" machine "','driver':'dir','generation':" #generation "}]"
 
@@ -365,6 +378,7 @@ int main(void)
 	listing();
 	measuring();
 	mounted_below();
+	adopt_without_inodes();
 	for (size_t i = 0; i < ARRAY_SIZE(adoptions); i++)
 		adopt(&adoptions[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(rooms); i++)

@@ -108,7 +108,7 @@ static void accepts_standby(void)
 	state_set("d1", 4, COPY_RECEIVING);
 	ask(SUBJECT_COPY_ACCEPT, "{'namespace':'shop','volume':'data','generation':4}");
 	is_step("failed", "a deploy has changed the copy", "an incomplete copy is not accepted");
-	HOLDS(copies_keep(agentd->copies, &keep, 0) == 0);
+	HOLDS(copies_keep(agentd->copies, &keep, 0, 0) == 0);
 	ask(SUBJECT_COPY_ACCEPT, "{'namespace':'shop','volume':'data','generation':4}");
 	is_step("done", NULL, "a standby is");
 	copy = copies_get(agentd->copies, "shop", "data", 4);

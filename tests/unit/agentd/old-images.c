@@ -27,6 +27,9 @@ enum circumstance {
 	PARENT = 1 << 11,
 	PREPARED = 1 << 12, /* a deploy has asked for it */
 	UNTAG_FAILS = 1 << 13,
+	FEW_INODES = 1 << 14,
+	IMAGES_APART = 1 << 15, /* they are on another disk than the engine's directory */
+	ROOT_FULL = 1 << 16,	/* only the disk of the latter */
 };
 
 static unsigned now;
@@ -35,11 +38,15 @@ static struct {
 	void *userdata;
 } asked;
 
-int disk_read(const char *, struct disk *ret)
+int disk_read(const char *path, struct disk *ret)
 {
-	const int64_t free_bytes = now & DISK_FULL ? 0 : DISK_BYTES / 2;
+	const bool has_images = !(now & IMAGES_APART) || streq(path, "/images");
+	const int64_t free_bytes = now & (has_images ? DISK_FULL : ROOT_FULL) ? 0 : DISK_BYTES / 2;
 
-	*ret = (struct disk){ .used_bytes = DISK_BYTES - free_bytes, .free_bytes = free_bytes };
+	*ret = (struct disk){ .used_bytes = DISK_BYTES - free_bytes,
+			      .free_bytes = free_bytes,
+			      .used_inodes = 900,
+			      .free_inodes = now & FEW_INODES ? 90 : 900 };
 	return 0;
 }
 
@@ -130,6 +137,9 @@ static const struct row {
 	{ DISK_FULL | BUDGET_OFF, "", "  not without a budget" },
 	{ DISK_FULL | RUNS, "", "  not that of a running revision" },
 	{ DISK_FULL | NEEDS_UNKNOWN, "", "  not while the revisions are unknown" },
+	{ FEW_INODES, DELETED, "so does a lack of inodes" },
+	{ IMAGES_APART | DISK_FULL, DELETED, "and a full disk that has only the images" },
+	{ IMAGES_APART | ROOT_FULL, "", "  not the engine's other disk" },
 	{ REQUESTED, DELETED, "a request deletes an image" },
 	{ REQUESTED | CONTAINER, "", "  not that of a container" },
 	{ REQUESTED | CONTAINERS_UNKNOWN, "", "  not while the containers are unknown" },
@@ -148,6 +158,7 @@ static void check(const struct row *row)
 	world_begin();
 	free(agentd->engine->root);
 	agentd->engine->root = xstrdup(state_directory);
+	agentd->engine->images = now & IMAGES_APART ? xstrdup("/images") : nullptr;
 	engine.no_image = true;
 	engine.hold = "/images/create";
 	if (now & PREPARED) {

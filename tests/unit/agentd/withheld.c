@@ -19,7 +19,7 @@ static void add_snapshot(int generation, const char *capture)
 	HOLDS(codec_decode_new(&volume_order_schema, json, CODEC_LENIENT, (void **)&made,
 			       nullptr) == 0);
 	HOLDS(copies_receive(agentd->copies, made) == 0 &&
-	      copies_keep(agentd->copies, made, 1) == 0);
+	      copies_keep(agentd->copies, made, 1, 1) == 0);
 	strv_push(&engine.volumes, xasprintf(OLD ".%d", generation));
 }
 

@@ -79,6 +79,7 @@ static const struct backup {
 	int64_t free_mib[MACHINES]; /* beyond the reserve; -1: the machine does not answer */
 	bool draining;		    /* m3 */
 	enum volume_driver driver;  /* only m1 has a pool */
+	bool few_inodes[MACHINES];
 } backups[] = {
 	{ "snapshots stay on their machine", "", .free_mib = { 379, 999, 999 } },
 	{ "the smaller one goes to the most room", "a=m3 ", .free_mib = { 378, 500, 999 } },
@@ -89,6 +90,12 @@ static const struct backup {
 	  "cannot back up volume shop/b: no machine has room for its snapshot, and machine m2 "
 	  "lacks 24 MiB of disk space",
 	  .free_mib = { 0, 250, 200 } },
+	{ "a disk without inodes gets none", "b=m2 a=m2 ", .free_mib = { 999, 500, 999 },
+	  .few_inodes = { true, false, true } },
+	{ "the missing inodes are named",
+	  "cannot back up volume shop/b: no machine has room for its snapshot, and machine m1 "
+	  "lacks 25 inodes",
+	  .free_mib = { 999, 999, 999 }, .few_inodes = { true, true, true } },
 	{ "a volume that cannot be read lacks no room", "", .free_mib = { -1, 0, 0 } },
 	{ "btrfs shares its blocks", "", { 64, 999, 0 }, .driver = VOLUME_BTRFS },
 	{ "a full pool uses a machine without one",
@@ -123,6 +130,7 @@ static void try_backup(const struct backup *row)
 		members[i] = (struct member){ .id = (char *)ids[i], .life_cycle = MACHINE_ACTIVE };
 		listed[i] = (struct volume_listed){ .free_bytes =
 							    (row->free_mib[i] + RESERVE_MIB) * MIB,
+						    .disk_inodes = row->few_inodes[i] ? 100 : 0,
 						    .pool_bytes = -1 };
 		machines[i] =
 			(struct move_site){ &members[i], row->free_mib[i] < 0 ? NULL : &listed[i] };

@@ -161,6 +161,84 @@ static const struct row copies[] = {
 	  "512 " WARNING("m2", "600 MiB") " " WARNING("m3", "600 MiB") },
 };
 
+/* Volume a has `files` entries, and the disk of m2 has 10,000 inodes and many free bytes. */
+static void copy_files(const struct words *options, _unused_ const char *const *input,
+		       struct strbuf *result)
+{
+	struct volume_copy volume = { .ns = "shop",
+				      .volume = "a",
+				      .generation = 1,
+				      .bytes = 100 * MIB,
+				      .files = word_number(options, "files", 2000),
+				      .links = word_number(options, "links", 0) };
+	struct volume_copy there[] = {
+		{ .ns = "shop",
+		  .volume = word(options, "own") ? "a" : "b",
+		  .superseded_bytes = MIB,
+		  .superseded_inodes = word_number(options, "superseded", 0) },
+		{ .ns = "shop",
+		  .volume = word(options, "refresh") ? "a" : "b",
+		  .capture = &(struct capture){ .kind = CAPTURE_STANDBY } },
+		{ .ns = "shop",
+		  .volume = "a",
+		  .resumable = word(options, "partial"),
+		  .bytes = MIB,
+		  .files = word_number(options, "partial", 0) },
+	};
+	const struct volume_listed source = { .copies = &volume, .n_copies = 1 };
+	const struct volume_listed target = { .copies = there,
+					      .n_copies = ARRAY_SIZE(there),
+					      .free_bytes = 10000 * MIB,
+					      .pool_bytes = 10000 * MIB,
+					      .disk_inodes = word_number(options, "all", 10000),
+					      .free_inodes = word_number(options, "free", 0),
+					      .superseded_inodes = there[0].superseded_inodes };
+	struct move_survey survey = {
+		.role = ROLE_SNAPSHOT,
+		.claim = word(options, "spare")	     ? CLAIM_SPARE
+			 : word(options, "recovery") ? CLAIM_RECOVERY
+						     : CLAIM_ORDINARY,
+		.standby = word(options, "spare"),
+		.ns = "shop",
+		.to_ns = "shop",
+		.volume = "a",
+		.from = "m1",
+		.to = "m2",
+		.generation = 1,
+		.driver = word(options, "btrfs") ? VOLUME_BTRFS : VOLUME_DIR,
+		.source = &source,
+		.target = &target,
+	};
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (move_check(&survey, 1, &failure) < 0)
+		put(result, strstr(failure.message, ", ") + 2);
+	else
+		put(result, move_fits_beside(&survey, 1, &survey) ? "fits" : "removes");
+}
+
+#define FEW(free, kept) \
+	free " inodes are free, and " kept " must stay free, but the copy needs 2100"
+
+static const struct row inodes[] = {
+	{ "a copy leaves a quarter of few inodes", { "free=4600" }, "fits" },
+	{ "or is refused", { "free=4599" }, FEW("4599", "2500") },
+	{ "of many, it leaves a fixed number", { "all=900000 free=34867" }, FEW("34867", "32768") },
+	{ "a standby leaves a tenth", { "free=3100 spare" }, "fits" },
+	{ "and so does its refresh",
+	  { "free=3099 spare refresh" },
+	  FEW("3099", "1000") " beside the old standby, which stays usable" },
+	{ "unless that is small", { "free=500 files=100 spare refresh" }, "fits" },
+	{ "a recovery uses all", { "free=2100 recovery" }, "fits" },
+	{ "but no more", { "free=2099 recovery" }, FEW("2099", "0") },
+	{ "hard links count once", { "free=4600 files=9000 links=7000" }, "fits" },
+	{ "a partial copy has some of the files", { "free=4600 files=3000 partial=1000" }, "fits" },
+	{ "a superseded standby gives its inodes up", { "free=4600 superseded=1" }, "removes" },
+	{ "unless the copy continues from it", { "free=4600 superseded=2000 own" }, "fits" },
+	{ "a disk may have no limit", { "all=0" }, "fits" },
+	{ "and a pool has none", { "btrfs" }, "fits" },
+};
+
 static void claim(const struct words *options, _unused_ const char *const *input,
 		  struct strbuf *result)
 {
@@ -182,6 +260,7 @@ int main(void)
 	ROWS_CHECK(refreshes, refresh);
 	ROWS_CHECK(warnings, warn);
 	ROWS_CHECK(copies, copy);
+	ROWS_CHECK(inodes, copy_files);
 	ROWS_CHECK(claims, claim);
 	is_int(room_for_copy(2000 * MIB), 2164 * MIB, "a copy takes a twentieth and 64 MiB more");
 	return tap_done();

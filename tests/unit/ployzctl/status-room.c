@@ -6,10 +6,11 @@
 
 static json_t *answer_of(const struct words *options)
 {
-	return json_pack("{s:{s:I, s:I, s:I, s:I}}", "room", "disk_bytes",
-			 (json_int_t)word_number(options, "disk", 10000) * MIB, "free_bytes",
-			 (json_int_t)word_number(options, "free", 0) * MIB, "left_images",
-			 (json_int_t)word_number(options, "left", 0), "left_bytes",
+	return json_pack("{s:{s:i, s:I, s:I, s:I, s:I, s:I}}", "room", "disk_inodes", 10000,
+			 "free_inodes", (json_int_t)word_number(options, "inodes", 10000),
+			 "disk_bytes", (json_int_t)word_number(options, "disk", 10000) * MIB,
+			 "free_bytes", (json_int_t)word_number(options, "free", 0) * MIB,
+			 "left_images", (json_int_t)word_number(options, "left", 0), "left_bytes",
 			 (json_int_t)30 * MIB);
 }
 
@@ -21,6 +22,7 @@ static void find_site(const struct words *options, const char *const *input, str
 	struct head_volume records[] = { { .name = "a" }, { .name = "b" } };
 	const struct head head = { .ns = "shop", .volumes = records, .n_volumes = 2 };
 	struct capture capture = { .kind = CAPTURE_STANDBY,
+				   .inodes = 2000,
 				   .bytes = word_number(options, "size", 100) * MIB };
 	struct capture other = capture;
 	struct volume_copy copies[] = { { .ns = "shop", .volume = "a", .capture = &capture },
@@ -49,6 +51,7 @@ static void find_site(const struct words *options, const char *const *input, str
 static const struct row sites[] = {
 	{ "a refresh has room", { "free=680" }, "" },
 	{ "or has none", { "free=676" }, "m2" },
+	{ "or lacks inodes", { "free=680 inodes=3099" }, "m2" },
 	{ "also that of an empty standby", { "free=10 size=0" }, "m2" },
 	{ "a volume without a standby lacks none", { "of-b" }, "" },
 	{ "the standbys of a namespace count together", { "free=1096", "" }, "m2" },
