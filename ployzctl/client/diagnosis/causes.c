@@ -325,8 +325,7 @@ static bool copies_volume(struct relation r)
 
 static bool is_of_backups(struct relation r)
 {
-	return r.effect->kind == PROBLEM_OFFSITE_OVERDUE ||
-	       streq(r.effect->problem->object, OFFSITE_SCHEDULE);
+	return streq(r.effect->problem->object, OFFSITE_SCHEDULE);
 }
 
 /* --- the rules */
@@ -362,8 +361,7 @@ static const struct rule {
 	{ KINDS(PROBLEM_STANDBY_UNREACHABLE), KINDS(MACHINE_KINDS), same_machine },
 	{ KINDS(PROBLEM_STANDBY_STALE), KINDS(PROBLEM_PAUSE_REFUSED), same_volume },
 	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(PROBLEM_PAUSE_REFUSED), copies_volume },
-	{ KINDS(PROBLEM_SCHEDULE_FAILED, PROBLEM_OFFSITE_OVERDUE),
-	  KINDS(PROBLEM_OFFSITE_LACKS_DATA), is_of_backups },
+	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(PROBLEM_OFFSITE_LACKS_DATA), is_of_backups },
 	{ KINDS(PROBLEM_DEPLOY_LEFTOVERS), KINDS(MACHINE_KINDS), has_leftovers },
 	{ KINDS(PROBLEM_PEER_UNREACHABLE, PROBLEM_ROUTE_UNSERVED), KINDS(PROBLEM_LINKS_DOWN),
 	  same_machine },

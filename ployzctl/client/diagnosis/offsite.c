@@ -52,9 +52,24 @@ static struct next_step overdue_step(const struct timetable_row *row)
 	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
 }
 
-/* Returns when the first backup after the last complete one was due, if its grace period has
- * passed, or else 0. */
-static int64_t overdue_since_s(const struct status *status)
+/* Returns the time of the oldest of the namespaces' last backups, or 0 if there is none. */
+static int64_t all_saved_s(const struct status *status)
+{
+	int64_t oldest_s = INT64_MAX;
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+		const struct offsite_saved *saved = offsite_saved_of(status->offsite, head->ns);
+
+		if (saved && (head->n_services || head->n_volumes))
+			oldest_s = MIN2(oldest_s, saved->at_s);
+	}
+	return oldest_s == INT64_MAX ? 0 : oldest_s;
+}
+
+/* Returns when the first backup after the last complete one, and after `saved_s`, was due, if its
+ * grace period has passed, or else 0. */
+static int64_t overdue_since_s(const struct status *status, int64_t saved_s)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
 	const struct schedule_record *schedule = timetable_schedule(row);
@@ -64,8 +79,8 @@ static int64_t overdue_since_s(const struct status *status)
 
 	if (!status_offsite_settings(status) || status->timetable_error)
 		return 0;
-	due_s = schedule ? times_next(schedule->times, protected_since_s(status))
-			 : protected_since_s(status) + DAY_S;
+	saved_s = MAX2(saved_s, protected_since_s(status));
+	due_s = schedule ? times_next(schedule->times, saved_s) : saved_s + DAY_S;
 	if (due_s > now_s || !status->records)
 		return 0;
 	if (schedule)
@@ -76,10 +91,12 @@ static int64_t overdue_since_s(const struct status *status)
 	return now_s > due_s + grace_s ? due_s : 0;
 }
 
-static void add_overdue(const struct status *status, struct problem_list *problems)
+/* While `lacks_data` is a problem of its own, only a missing backup of the rest is reported, so that
+ * this further failure causes an alert. */
+static void add_overdue(const struct status *status, bool lacks_data, struct problem_list *problems)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
-	const int64_t due_s = overdue_since_s(status);
+	const int64_t due_s = overdue_since_s(status, lacks_data ? all_saved_s(status) : 0);
 	_cleanup_free_ char *time = NULL, *due = NULL;
 
 	if (!due_s)
@@ -190,7 +207,8 @@ static void add_written(const struct status *status, const struct head *head,
 	}
 }
 
-static void add_outside(const struct status *status, const struct head *head,
+/* Returns whether the namespace has such data. */
+static bool add_outside(const struct status *status, const struct head *head,
 			struct problem_list *problems)
 {
 	const struct release *release = map_get(&status->workload.releases, head->ns);
@@ -198,7 +216,7 @@ static void add_outside(const struct status *status, const struct head *head,
 	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
 
 	if (!release || head_is_rehearsal(head))
-		return;
+		return false;
 	for (size_t i = 0; i < head->n_services; i++)
 		add_written(status, head, &head->services[i], &gaps);
 	outside_add_paths(&gaps, head, release->manifest);
@@ -209,10 +227,13 @@ static void add_outside(const struct status *status, const struct head *head,
 			    next_step_new("%s%s", gaps.count > 1 ? "for the first: " : "",
 					  gaps.items[0].value),
 			    "the off-site backups lack %s", list.text);
+	return gaps.count > 0;
 }
 
 void status_offsite_problems(const struct status *status, struct problem_list *problems)
 {
+	bool lacks_data = false;
+
 	if (status->offsite_error && !status->timetable_error) {
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("offsite"),
 			    next_step_new("run `ployzctl offsite ls`"),
@@ -222,8 +243,8 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 	for (size_t i = 0; status->offsite && i < status->offsite->n_restores; i++)
 		add_unfinished(status, &status->offsite->restores[i], problems);
 	for (size_t i = 0, n = counts_outside(status) ? status->snapshot->n_heads : 0; i < n; i++)
-		add_outside(status, status->snapshot->heads[i].head, problems);
-	add_overdue(status, problems);
+		lacks_data |= add_outside(status, status->snapshot->heads[i].head, problems);
+	add_overdue(status, lacks_data, problems);
 	add_fork(status->offsite, problems);
 }
 
@@ -280,7 +301,7 @@ void status_offsite_notes(const struct status *status, struct problem_list *note
 	if (status->snapshot->mirror || status->keyring_error || status->offsite_error)
 		return;
 	if (status_offsite_settings(status) && timetable_schedule(row) &&
-	    timetable_is_paused(row) && !overdue_since_s(status))
+	    timetable_is_paused(row) && !overdue_since_s(status, 0))
 		problem_add(notes, PROBLEM_OFFSITE_OVERDUE, NULL, overdue_step(row),
 			    "the cluster makes no off-site backups: schedule " OFFSITE_SCHEDULE
 			    " is paused");

@@ -77,6 +77,37 @@ static void check(const struct row *row, struct status *status)
 		ok(str_starts(problems.problems[0].next, row->next), "%s", row->next);
 }
 
+/* No backup is complete while a service writes to a host path. `saved` is the last one of the rest. */
+static void check_outside(struct status *status, int saved, const char *expected, const char *name)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = {};
+	_cleanup_(strbuf_clear) struct strbuf kinds = STRBUF_INIT;
+	_cleanup_(head_freep) struct head *head = codec_new(&head_schema);
+	_cleanup_(manifest_freep) struct manifest *manifest =
+		parsed(&manifest_schema, "{'namespace':'shop','services':{'db':{'image':'x',"
+					 "'mounts':[{'bind':'/srv/db','target':'/v'}]}}}");
+	struct offsite_saved parts[] = { { .ns = "shop", .at_s = seconds(saved) },
+					 { .ns = "removed", .at_s = seconds(0) } };
+	struct offsite_state state = { .since_s = seconds(0), .saved = parts, .n_saved = 2 };
+	struct snapshot snapshot = { .heads = &(struct snapshot_head){ .head = head },
+				     .n_heads = 1 };
+	struct release release = { .manifest = manifest };
+	struct status with = *status;
+
+	head->ns = xstrdup("shop");
+	*array_add(head->services, head->n_services) =
+		(struct head_service){ .name = xstrdup("db") };
+	with.snapshot = &snapshot;
+	with.offsite = &state;
+	with.now_usec = (uint64_t)seconds(5 * DAY) * 1000000;
+	map_put(&with.workload.releases, "shop", &release);
+	status_offsite_problems(&with, &problems);
+	map_clear_borrowed(&with.workload.releases);
+	for (size_t i = 0; i < problems.n_problems; i++)
+		strbuf_printf(&kinds, "%s%s", i ? " " : "", problems.problems[i].kind);
+	is(kinds.text, expected, name);
+}
+
 int main(void)
 {
 	_cleanup_(secret_freep) struct secret *settings =
@@ -91,6 +122,10 @@ int main(void)
 	map_put(&status.keyring.secrets, subject, settings);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		check(&rows[i], &status);
+	check_outside(&status, 4 * DAY + 2 * HOUR, "offsite-lacks-data",
+		      "a backup without a host path is not overdue");
+	check_outside(&status, 2 * HOUR, "offsite-lacks-data offsite-overdue",
+		      "  unless the rest is missing too");
 	status.offsite_error = "no answer";
 	check(&(struct row){ .name = "a record that cannot be read",
 			     NIGHTLY,
