@@ -4,6 +4,8 @@
 #include <fnmatch.h>
 #include <time.h>
 
+#include "lib/model/rules/ancestry.h"
+
 #define DIGITS "[0-9][0-9][0-9][0-9][0-9][0-9]"
 
 char *prune_snapshot_name(uint64_t now_usec)
@@ -27,6 +29,7 @@ bool prune_keeps(const struct volume_copy *copy)
 	const struct capture *capture = copy->capture;
 
 	if (capture)
-		return capture->kind == CAPTURE_MANUAL && !prune_is_time_name(capture->name);
+		return capture->kind == CAPTURE_MANUAL && !prune_is_time_name(capture->name) &&
+		       !ancestry_is_download(capture);
 	return copy->target && volume_copy_is_complete(copy);
 }
