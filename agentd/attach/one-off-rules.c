@@ -81,12 +81,20 @@ static bool is_database(const struct one_off_writer *writer, char *const *server
 		mount_path_is_within(writer->mount->target, "/var/lib/mysql"));
 }
 
-/* A host path elsewhere is for dumps or settings. */
+/* A host path elsewhere is usually for dumps or settings. */
 static bool holds_database(const struct mount *mount)
 {
 	return mount->volume || mount_path_is_within(mount->target, "/var/lib") ||
 	       mount_path_is_within(mount->target, "/data") ||
 	       mount_path_is_within(mount->target, "/bitnami");
+}
+
+static bool has_database_mount(const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (!service->mounts[i].tmpfs && holds_database(&service->mounts[i]))
+			return true;
+	return false;
 }
 
 enum one_off_access one_off_rules_access(const struct attach_command *request,
@@ -95,11 +103,13 @@ enum one_off_access one_off_rules_access(const struct attach_command *request,
 	_cleanup_(strv_freep) char **servers = nullptr, **programs = nullptr;
 	_cleanup_free_ char *line = strv_join(request->command, " ");
 	_cleanup_free_ char *own_line = strv_join(writer->command, " ");
+	const bool holds = holds_database(writer->mount);
 	bool database = false;
 
 	add_server(writer->entrypoint, &servers);
 	add_server(writer->command, &servers);
-	database = is_database(writer, servers) && holds_database(writer->mount);
+	/* Without a usual place, any host path may have the files. It then stays writable. */
+	database = is_database(writer, servers) && (holds || !has_database_mount(writer->service));
 	if (!database && !writer->exclusive)
 		return ONE_OFF_WRITES;
 	if ((writer->own && request->with_entrypoint) || streq(line, own_line))
@@ -108,6 +118,6 @@ enum one_off_access one_off_rules_access(const struct attach_command *request,
 	for (char **program = programs; program && *program; program++)
 		if (strv_contains(servers, *program) || (database && is_listed(SERVERS, *program)))
 			return ONE_OFF_REFUSED;
-	return database && request->volumes == ATTACH_VOLUMES_GUARDED ? ONE_OFF_READS
-								      : ONE_OFF_WRITES;
+	return database && holds && request->volumes == ATTACH_VOLUMES_GUARDED ? ONE_OFF_READS
+									       : ONE_OFF_WRITES;
 }

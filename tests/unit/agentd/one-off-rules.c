@@ -13,7 +13,10 @@ static void decide(const struct words *options, const char *const *input, struct
 	_cleanup_(strv_freep) char **own = strv_split(input[1], ",");
 	_cleanup_(strv_freep) char **command = strv_split(input[2], ",");
 	struct job_schedule schedule = {};
+	struct mount volume = { .volume = (char *)"rows", .target = (char *)"/rows" };
 	const struct service service = { .image = word(options, "image"),
+					 .mounts = &volume,
+					 .n_mounts = word(options, "has-volume") != nullptr,
 					 .once = word(options, "once"),
 					 .schedule = word(options, "job") ? &schedule : nullptr };
 	const struct mount mount = { .volume = word(options, "bind") ? nullptr : (char *)"data",
@@ -92,6 +95,15 @@ static const struct row databases[] = {
 	  { "none bind=/x target=/data", "mongod", "mongod" },
 	  "refused" },
 	{ "another host path is writable", { "bind=/x target=/dumps", "mongod", "ls" }, "writes" },
+	{ "  but gets no second server",
+	  { "bind=/x target=/pgdata", "postgres", "postgres" },
+	  "refused" },
+	{ "  nor the entry point",
+	  { "with-entrypoint bind=/x target=/var/opt/mssql", "sqlservr", "ls" },
+	  "refused" },
+	{ "  unless the database has a volume",
+	  { "none with-entrypoint has-volume bind=/x target=/dumps", "mongod", "mongodump" },
+	  "writes" },
 };
 
 int main(void)
