@@ -14,6 +14,32 @@ static bool is_new(const struct planning *planning, const char *volume)
 	return true;
 }
 
+/* Whether only removed machines had the volume, and no standby is recorded. */
+static bool is_lost_volume(const struct planning *planning, const char *name)
+{
+	const struct head *head = planning->input->head;
+
+	for (const struct head_volume *at = head->volumes; at < head->volumes + head->n_volumes;
+	     at++)
+		if (streq(at->name, name) &&
+		    (host_find(planning, at->machine) || strv_count(at->standbys)))
+			return false;
+	return true;
+}
+
+/* Whether the data of a committed service's mount was lost with its machines. A deploy cannot hide
+ * such data. */
+static bool is_lost(const struct planning *planning, const struct head_service *service,
+		    const struct mount *old)
+{
+	if (old->volume)
+		return is_lost_volume(planning, old->volume);
+	for (size_t i = 0; i < service->n_slots; i++)
+		if (host_find(planning, service->slots[i].machine))
+			return false;
+	return service->n_slots > 0;
+}
+
 /* `data` completes "without the data". */
 static void warn(const struct placing *placing, const struct mount *mount, const char *data,
 		 struct next_step next)
@@ -122,7 +148,8 @@ static void check_unused_volumes(const struct placing *placing, const struct mou
 		_cleanup_free_ char *data =
 			xasprintf("of volume %s, which no service mounts", name);
 
-		if (!services_mount(input->manifest, name))
+		if (!services_mount(input->manifest, name) &&
+		    !is_lost_volume(placing->planning, name))
 			warn(placing, mount, data,
 			     next_step_new("if that data belongs there, mount volume %s instead "
 					   "and deploy",
@@ -157,7 +184,8 @@ static void check_mount(const struct placing *placing, const struct mount *mount
 		if (!is_predecessor(placing, committed->name))
 			continue;
 		for (size_t j = 0; old && j < old->n_mounts; j++)
-			check_old_mount(placing, mount, &old->mounts[j]);
+			if (!is_lost(placing->planning, committed, &old->mounts[j]))
+				check_old_mount(placing, mount, &old->mounts[j]);
 		for (size_t j = 0; fresh && j < committed->n_slots; j++)
 			check_image_data(placing, mount, &committed->slots[j]);
 	}
@@ -189,12 +217,51 @@ static bool is_emptied(const struct placing *placing, const struct mount *old)
 	return false;
 }
 
+static bool is_same_path(const char *a, const char *b)
+{
+	return mount_path_is_within(a, b) && mount_path_is_within(b, a);
+}
+
 static const struct mount *mount_at(const struct service *service, const char *target)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
-		if (streq(service->mounts[i].target, target))
+		if (is_same_path(service->mounts[i].target, target))
 			return &service->mounts[i];
 	return nullptr;
+}
+
+/* A volume may get another path, unless the old one then has another mount or is a VOLUME of the
+ * image, because the service would keep its data there. */
+static bool keeps_volume(const struct placing *placing, const struct mount *old)
+{
+	const struct mount *now = mount_at(placing->service, old->target);
+	_cleanup_(strv_freep) char **unmounted = service_unmounted(
+		placing->service, build_on(placing, &placing->build, placing->source));
+
+	if (now)
+		return streq(now->volume, old->volume);
+	for (char **path = unmounted; path && *path; path++)
+		if (is_same_path(*path, old->target))
+			return false;
+	return service_mounts(placing->service, old->volume);
+}
+
+/* check_mount() judges a volume that takes the place of the host path. */
+static bool keeps_host_path(const struct placing *placing, const struct mount *old)
+{
+	const struct mount *now = mount_at(placing->service, old->target);
+
+	if (now)
+		return now->volume || (now->bind && is_same_path(now->bind, old->bind));
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+
+		if ((mount->bind && mount_path_is_within(old->bind, mount->bind)) ||
+		    (mount->volume && !is_committed(placing, mount) &&
+		     mount_path_is_within(old->target, mount->target)))
+			return true;
+	}
+	return false;
 }
 
 /* Returns what the service loses at the path of a committed mount, or nullptr. The caller owns it.
@@ -206,15 +273,18 @@ static char *loss_at(const struct placing *placing, const struct mount *old)
 		old->volume ? head_volume(placing->planning->input->head, old->volume, nullptr)
 			    : nullptr;
 
-	if (record && !record->uncommitted && !service_mounts(placing->service, old->volume) &&
+	if (!placing->head || is_lost(placing->planning, placing->head, old))
+		return nullptr;
+	if (record && !record->uncommitted && !keeps_volume(placing, old) &&
 	    !is_emptied(placing, old))
 		return xasprintf("loses volume %s at %s", old->volume, old->target);
-	if (!old->readonly && host_path_holds_data(old->bind) && now && !now->volume &&
-	    !streq(now->bind, old->bind))
-		return xasprintf("gets %s%s at %s, without the data of the host path %s",
-				 now->bind ? "the host path " : "a tmpfs", now->bind ?: "",
-				 old->target, old->bind);
-	return nullptr;
+	if (!outside_is_host_data(old) || keeps_host_path(placing, old))
+		return nullptr;
+	if (!now)
+		return xasprintf("loses the host path %s at %s", old->bind, old->target);
+	return xasprintf("gets %s%s at %s, without the data of the host path %s",
+			 now->bind ? "the host path " : "a tmpfs", now->bind ?: "", old->target,
+			 old->bind);
 }
 
 static void check_lost_mounts(const struct placing *placing)

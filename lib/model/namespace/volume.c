@@ -436,8 +436,9 @@ int volume_refuse_mounted(const char *ns, const char *service, const char *machi
 			  struct failure *why)
 {
 	_cleanup_free_ char *hint =
-		xasprintf("first deploy a manifest without that mount; to remove the namespace "
-			  "with all its volumes, run `ployzctl ns rm %s --volumes`",
+		xasprintf("first deploy a manifest without that mount, with --accept-hidden-data; "
+			  "to remove the namespace with all its volumes, run `ployzctl ns rm %s "
+			  "--volumes`",
 			  ns);
 
 	return failure_set(why, FAILURE_REFUSED, hint, "service %s mounts it on machine %s",

@@ -30,6 +30,26 @@ static void adopt_image_volume(struct world *world)
 	world->probes[0]->images[0].volumes = strv_split("/v/a", " ");
 }
 
+/* The machine with the data is no longer a member, and another one has taken its place. */
+static void replace_machine(struct world *world)
+{
+	free(world->members[0]->id);
+	world->members[0]->id = xstrdup("m2");
+}
+
+static void leave_standby(struct world *world)
+{
+	replace_machine(world);
+	strv_push(&world->head->volumes[0].standbys, xstrdup("m2"));
+}
+
+static void declare_volume(struct world *world)
+{
+	see_image(world->probes[0], "db:1", world->head->services[0].digest);
+	for (size_t i = 0; i < world->probes[0]->n_images; i++)
+		strv_push(&world->probes[0]->images[i].volumes, xstrdup("/v/a"));
+}
+
 static const struct edit_case {
 	const char *name, *before, *after;
 	void (*edit)(struct world *world);
@@ -53,6 +73,9 @@ static const struct edit_case {
 	{ "not at a path without data", WITH(SERVICE("db", "")), NEW, NULL, NULL },
 	{ "not in place of a socket", BIND("/run/a.sock"), NEW, NULL, NULL },
 	{ "not in place of a deleted volume", OLD, NEW, remove_volume, NULL },
+	{ "not in place of a lost volume", OLD, NEW, replace_machine, nullptr },
+	{ "unless that has a standby", OLD, NEW, leave_standby, "db/data//v" },
+	{ "not in place of a lost host path", BIND("/srv/db"), NEW, replace_machine, nullptr },
 	{ "again after a rollback", OLD, NEW, record_data, "db/data//v" },
 	{ "not an imported host path", BIND("/srv/db"), NEW, record_data, NULL },
 	{ "not at another path", OLD, WITH(USER("db", AT("old", "/v") "," AT("data", "/v2"))), NULL,
@@ -78,12 +101,26 @@ static const struct edit_case losses[] = {
 	  WITH(USER("db", AT("data", "/v")) "," USER("web", AT("old", "/w"))), nullptr,
 	  "db//vweb//w" },
 	{ "not at another path", OLD, WITH(USER("db", AT("old", "/v2"))), nullptr, nullptr },
+	{ "unless the image has a VOLUME at the old one", WITH(USER("db", AT("old", "/v/a"))), OLD,
+	  declare_volume, "db//v/a" },
+	{ "or another volume is there", WITH(USER("db", AT("old", "/v") "," AT("data", "/w"))),
+	  WITH(USER("db", AT("data", "/v") "," AT("old", "/w"))), nullptr, "db//vdb//w" },
+	{ "not a lost volume", OLD, NONE, replace_machine, nullptr },
 	{ "not a deleted volume", OLD, NONE, remove_volume, nullptr },
 	{ "not with its service", OLD, WITH(SERVICE("web", "")), nullptr, nullptr },
 	{ "a renamed volume is reported once", OLD, NEW, nullptr, nullptr },
 	{ "a host path has another source", BIND("/home/ann/db"), BIND("/home/bob/db"), nullptr,
 	  "db//v" },
 	{ "or becomes a tmpfs", BIND("/srv/db"), MOUNTING("'tmpfs':'1M'"), nullptr, "db//v" },
+	{ "or is taken away", BIND("/srv/db"), NONE, nullptr, "db//v" },
+	{ "or has another source and path", BIND("/srv/db"),
+	  WITH(USER("db", "{'bind':'/opt/db','target':'/v/'}")), nullptr, "db//v" },
+	{ "not if a wider mount has it", BIND("/srv/db/v"),
+	  WITH(USER("db", "{'bind':'/srv/db','target':'/w'}")), nullptr, nullptr },
+	{ "not if it becomes a volume", BIND("/srv/db"), NEW, record_data, nullptr },
+	{ "not a lost host path", BIND("/srv/db"), BIND("/opt/db"), replace_machine, nullptr },
+	{ "not another spelling", BIND("/srv/db"), BIND("/srv/db/"), nullptr, nullptr },
+	{ "not a device", BIND("/dev/ttyUSB0"), BIND("/dev/ttyUSB1"), nullptr, nullptr },
 	{ "not the same source", BIND("/srv/db"), BIND("/srv/db"), nullptr, nullptr },
 	{ "not a socket", BIND("/run/a.sock"), BIND("/run/b.sock"), nullptr, nullptr },
 	{ "not a read-only path", MOUNTING("'bind':'/srv/a','readonly':true"), BIND("/srv/b"),
