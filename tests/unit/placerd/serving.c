@@ -472,7 +472,8 @@ static const struct {
 	{ "the subjects that a plan reads", "plan; details; status; wait 4000",
 	  "pending: snapshot (PLOYZ_INTENT ployz.v1.intent.member.* ployz.v1.intent.region.* "
 	  "ployz.v1.intent.offsite.saved ployz.v1.intent.namespace.* ployz.v1.intent.route.* "
-	  "ployz.v1.intent.policy.shop ployz.v1.intent.pause.shop); "
+	  "ployz.v1.intent.policy.shop ployz.v1.intent.pause.shop "
+	  "ployz.v1.intent.schedule.*); "
 	  "{\"plans\":0,\"probes\":0,\"planning\":1}; plan NO_QUORUM: cannot read PLOYZ_INTENT: "
 	  "timed out after 4 s" },
 	{ "an invalid manifest is refused before anything is read", "plan-invalid; pending",
