@@ -109,20 +109,44 @@ static char *path_step(const struct head *head, const struct manifest *manifest,
 		users.text, head->ns, hash, path, machine, machine, hash, decline);
 }
 
+/* No backup has a shared volume. A service that only reads it adds no data to it. */
+static bool writes_shared(const struct manifest *manifest, const struct mount *mount)
+{
+	const struct volume *volume =
+		mount->volume ? manifest_volume(manifest, mount->volume) : nullptr;
+
+	return volume && volume->mode == VOLUME_SHARED && volume->backup && !mount->readonly;
+}
+
+/* A colocated volume would end a global service on all machines but one. */
+static char *shared_step(const struct service *service, const struct mount *mount)
+{
+	_cleanup_free_ char *decline = decline_step(service, mount->target);
+
+	if (service->replicas == REPLICAS_GLOBAL)
+		return steal(decline);
+	return xasprintf("to save it, give volume %s `mode: colocated` and deploy; %s",
+			 mount->volume, decline);
+}
+
 void outside_add_paths(struct pairs *gaps, const struct head *head, const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
 		for (size_t j = 0; j < manifest->services[i].n_mounts; j++) {
 			const struct service *service = &manifest->services[i];
 			const struct mount *mount = &service->mounts[j];
+			const bool shared = writes_shared(manifest, mount);
 			_cleanup_free_ char *what = nullptr, *step = nullptr;
 
-			if (!outside_is_host_data(mount) ||
+			if ((!shared && !outside_is_host_data(mount)) ||
 			    outside_is_declined(service, mount->target))
 				continue;
-			what = xasprintf("host path %s of service %s/%s", mount->bind, head->ns,
+			what = xasprintf("%s %s of service %s/%s",
+					 shared ? "the shared volume" : "host path",
+					 shared ? mount->volume : mount->bind, head->ns,
 					 service->name);
-			step = path_step(head, manifest, service, mount);
+			step = shared ? shared_step(service, mount)
+				      : path_step(head, manifest, service, mount);
 			if (!pairs_get(gaps, what))
 				pairs_add(gaps, what, step);
 		}

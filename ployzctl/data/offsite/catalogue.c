@@ -207,7 +207,7 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 			strv_push_unique(&lines, xasprintf("volume %s is not in the backup: it has "
 							   "`backup: false`",
 							   name));
-		else if (head->volumes[i].mode == VOLUME_SHARED)
+		else if (head->volumes[i].mode == VOLUME_SHARED && !saved->outside.count)
 			strv_push_unique(&lines, xasprintf("volume %s is not in the backup: it is "
 							   "shared, so each machine has its own",
 							   name));

@@ -98,7 +98,7 @@ static char *state_text(const struct listed_backup *backup)
 	add_lacking(&text, "", backup->failed);
 	add_lacking(&text, strv_count(backup->lost) == 1 ? "volume " : "volumes ", backup->lost);
 	add_lacking(&text, "a secret or an image of ", backup->flawed);
-	add_lacking(&text, "data outside the volumes of ", backup->outside);
+	add_lacking(&text, "data outside the saved volumes of ", backup->outside);
 	return strbuf_steal(&text);
 }
 

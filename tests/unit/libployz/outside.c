@@ -105,10 +105,55 @@ static void test_path_steps(void)
 	is_int((long long)gaps.count, 0, "the key names the path in the container");
 }
 
+static void test_shared_volumes(void)
+{
+	static const struct {
+		const char *name;
+		int mode;
+		bool backup, readonly;
+		int64_t replicas;
+		char *declined;
+		const char *step;
+	} ROWS[] = {
+		{ "a shared volume counts", VOLUME_SHARED, true, false, 1, nullptr,
+		  "to save it, give volume data `mode: colocated` and deploy; " DECLINE("/d") },
+		{ "a global service can only decline it", VOLUME_SHARED, true, false,
+		  REPLICAS_GLOBAL, nullptr, DECLINE("/d") },
+		{ "its reader does not count", VOLUME_SHARED, true, true, 1, nullptr, nullptr },
+		{ "the service declines it", VOLUME_SHARED, true, false, 1, "/d", nullptr },
+		{ "so does `backup: false`", VOLUME_SHARED, false, false, 1, nullptr, nullptr },
+		{ "another volume is saved", VOLUME_COLOCATED, true, false, 1, nullptr, nullptr },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ROWS); i++) {
+		struct mount mount = { .volume = "data",
+				       .target = "/d",
+				       .readonly = ROWS[i].readonly };
+		struct volume volume = { .name = "data",
+					 .mode = ROWS[i].mode,
+					 .backup = ROWS[i].backup };
+		struct service service = {
+			.name = "db",
+			.replicas = ROWS[i].replicas,
+			.mounts = &mount,
+			.n_mounts = 1,
+			.backup_exclude = (char *[]){ ROWS[i].declined, nullptr },
+		};
+		const struct manifest manifest = {
+			.services = &service, .n_services = 1, .volumes = &volume, .n_volumes = 1
+		};
+		_cleanup_(pairs_free) struct pairs gaps = {};
+
+		outside_add_paths(&gaps, &(struct head){ .ns = "shop" }, &manifest);
+		is(gaps.count ? gaps.items[0].value : "none", ROWS[i].step ?: "none", ROWS[i].name);
+	}
+}
+
 int main(void)
 {
 	test_host_paths();
 	test_images();
 	test_path_steps();
+	test_shared_volumes();
 	return tap_done();
 }
