@@ -287,6 +287,28 @@ static char *loss_at(const struct placing *placing, const struct mount *old)
 			 old->bind);
 }
 
+/* A tmpfs at that path is the way to give such data up. */
+static void check_covered_image_data(const struct placing *placing, const struct slot *slot)
+{
+	const char *name = placing->service->name;
+	const struct host *host = host_find(placing->planning, slot->machine);
+	const struct instance *old = host ? host_instance(host, slot->instance) : nullptr;
+
+	for (size_t i = 0; old && i < old->image_data.count; i++) {
+		const struct mount *now = mount_at(placing->service, old->image_data.items[i].key);
+
+		if (now && now->bind)
+			plan_add_warning_once(
+				placing->planning->plan,
+				warning_new(
+					WARNING_MOUNT_LOST, OBJECT_OF(name, now->target),
+					next_step_new("to keep using that data, omit that mount"),
+					"service %s gets the host path %s at %s, without the "
+					"data in its image's VOLUME",
+					name, now->bind, now->target));
+	}
+}
+
 static void check_lost_mounts(const struct placing *placing)
 {
 	const char *name = placing->service->name;
@@ -303,29 +325,52 @@ static void check_lost_mounts(const struct placing *placing)
 							  old->volume ?: old->bind, old->target),
 					    "service %s %s", name, loss));
 	}
+	for (size_t i = 0; placing->head && i < placing->head->n_slots; i++)
+		check_covered_image_data(placing, &placing->head->slots[i]);
 }
 
 /* --- data that a slot leaves on a machine that answers */
+
+/* The record has the committed mode, so this includes a volume that ceases to be shared. */
+static const char *shared_left(const struct placing *placing, const char *machine)
+{
+	_cleanup_free_ char *lost = lost_machine(placing->planning, machine);
+
+	for (size_t i = 0; !lost && i < placing->service->n_mounts; i++) {
+		const char *name = placing->service->mounts[i].volume;
+		const struct head_volume *record =
+			name ? head_volume(placing->planning->input->head, name, machine) : nullptr;
+
+		if (record && record->mode == VOLUME_SHARED && !record->uncommitted)
+			return name;
+	}
+	return nullptr;
+}
 
 static void check_move(const struct placing *placing, const struct plan_slot *row)
 {
 	const struct slot slot = { .machine = row->from, .instance = row->old };
 	const char *path = placing->before ? outside_host_path(placing->before) : nullptr;
-	_cleanup_free_ char *written = held_written(placing, &slot, nullptr);
+	_cleanup_free_ char *written = held_written(placing, &slot, nullptr), *data = nullptr;
+	const char *name = written ? "VOLUME" : shared_left(placing, row->from);
 
 	if (path && !service_binds(placing->service, path))
 		path = nullptr;
-	if (written || path)
+	if (path)
+		data = xasprintf("of the host path %s", path);
+	else if (written)
+		data = xstrdup("in its image's VOLUME");
+	else if (name)
+		data = xasprintf("of the shared volume %s", name);
+	if (data)
 		plan_add_warning_once(
 			placing->planning->plan,
-			warning_new(WARNING_MOUNT_LOST, OBJECT_OF(row->service, path ?: "VOLUME"),
+			warning_new(WARNING_MOUNT_LOST, OBJECT_OF(row->service, path ?: name),
 				    next_step_new("to keep using that data, let its `placement` "
 						  "permit machine %s",
 						  row->from),
-				    "service %s leaves machine %s without the data %s%s",
-				    row->service, row->from,
-				    path ? "of the host path " : "in its image's VOLUME",
-				    path ?: ""));
+				    "service %s leaves machine %s without the data %s",
+				    row->service, row->from, data));
 }
 
 void emptied_warn(struct planning *planning)

@@ -259,6 +259,7 @@ void volume_move(struct planning *planning, const struct head_volume *record, co
 char **volumes_settle(struct placing *placing, const char *machine)
 {
 	struct planning *planning = placing->planning;
+	char *const *chosen = placing->service->placement.machines;
 	char **created = NULL;
 
 	for (size_t i = 0; i < placing->service->n_mounts; i++) {
@@ -269,7 +270,8 @@ char **volumes_settle(struct placing *placing, const char *machine)
 			continue;
 		record = recorded(planning, volume->name, machine);
 		add_row(planning, volume, record, machine);
-		if (volume->mode != VOLUME_SHARED && volume_is_ambiguous(planning, volume->name))
+		if (volume->mode != VOLUME_SHARED && volume_is_ambiguous(planning, volume->name) &&
+		    (!chosen || !chosen[0] || chosen[1]))
 			plan_warn(planning, WARNING_VOLUME_AMBIGUOUS,
 				  OBJECT_OF(volume->name, placing->service->name),
 				  next_step_new("choose with `placement`"),

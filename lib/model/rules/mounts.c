@@ -166,7 +166,8 @@ void service_warn_image_data(const struct service *service, const struct plan_sl
 				plan,
 				warning_new(WARNING_IMAGE_DATA_LOST,
 					    OBJECT_OF(row->service, NUMBER_TEXT(row->slot), path),
-					    next_step_new("omit that to keep the data"),
+					    next_step_new("omit that to keep the data, or mount a "
+							  "tmpfs there if it does not matter"),
 					    "service %s, slot %lld, loses the data in its image's "
 					    "VOLUME %s, because the manifest specifies `update: "
 					    "start-first`",

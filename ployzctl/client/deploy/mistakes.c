@@ -84,8 +84,10 @@ void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind)
 
 void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan)
 {
-	static constexpr enum warning_kind KINDS[] = { WARNING_PROJECT_REPLACED,
-						       WARNING_PATH_EMPTIED, WARNING_MOUNT_LOST };
+	static constexpr enum warning_kind KINDS[] = {
+		WARNING_PROJECT_REPLACED, WARNING_PATH_EMPTIED,	    WARNING_MOUNT_LOST,
+		WARNING_IMAGE_DATA_LOST,  WARNING_VOLUME_AMBIGUOUS,
+	};
 
 	for (size_t k = 0; k < ARRAY_SIZE(KINDS); k++) {
 		for (size_t i = 0; i < plan->n_warning_details; i++) {

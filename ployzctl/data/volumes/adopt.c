@@ -4,12 +4,15 @@
 struct adopt_options {
 	char *on;
 	char *from;
+	bool accept_hidden_data;
 };
 static const struct config_row rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct adopt_options, on), NULL, "MACHINE",
 	  "machine that has the data", 0, 0 },
 	{ "from", CONFIG_STRING, offsetof(struct adopt_options, from), NULL, "ENGINE-VOLUME",
 	  "copy the data from this volume of the container engine", 0, 0 },
+	{ "accept-hidden-data", CONFIG_BOOL, offsetof(struct adopt_options, accept_hidden_data),
+	  NULL, NULL, "adopt the data although the volume has a newer copy", 0, 0 },
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	CONFIG_END,
@@ -63,19 +66,21 @@ static const struct volume_copy *adopted_copy(const struct inventory *inventory,
 	return NULL;
 }
 
-/* Only a terminal is asked, because the verb has no --yes for scripts. */
-static bool confirm_older(const struct inventory *inventory, const char *ns,
-			  const struct volume_change *change, int *ret_code)
+static int check_newer(const struct inventory *inventory, const char *ns,
+		       const struct volume_change *change, bool accepted)
 {
 	const struct volume_copy *copy = adopted_copy(inventory, ns, change);
 	_cleanup_free_ char *warning =
 		copy ? advice_newer(inventory, ns, change->volumes[0], copy) : NULL;
 
 	if (!warning)
-		return true;
+		return 0;
 	terminal_line(stderr, "%s", warning);
-	return session_confirm(!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO),
-			       "Adopt the older data?", "adopt the volume", ret_code);
+	if (accepted)
+		return 0;
+	return session_refuse(FAILURE_REFUSED, "to adopt it anyway, add --accept-hidden-data",
+			      "cannot adopt volume %s/%s: this data is older than another copy", ns,
+			      change->volumes[0]);
 }
 
 static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char *ns, char *volume)
@@ -96,9 +101,8 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 		return machine_unknown(options->on);
 	change.machine = member->id;
 	change.source = engine_name(&inventory, member->id, options->from);
-	if (!confirm_older(&inventory, ns, &change, &code))
-		return code;
-	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, NULL).code;
+	code = check_newer(&inventory, ns, &change, options->accept_hidden_data);
+	return code ?: submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, NULL).code;
 }
 
 int verb_volume_adopt(struct ployzctl *ctl, const struct command *command)

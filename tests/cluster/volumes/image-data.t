@@ -82,11 +82,15 @@ replacements() { # replacements MACHINE OTHER
 	leaves "$1" 2
 	case_result "$1: a failed deploy keeps it" "$work/out"
 
+	outcome='is_refused 6 accept-hidden-data'
 	deploys shop "$1" 'env: {V: three}, update: start-first'
+	outcome=''
+	has_rows shop 'one two'
+	succeeds deploy -f "$work/shop.yaml" --yes --accept-hidden-data
 	said "loses the data in its image's VOLUME /srv/db/rows"
 	has_rows shop ''
 	leaves "$1" 2
-	case_result "$1: start-first gives it up" "$work/out"
+	case_result "$1: start-first gives it up only with the option" "$work/out"
 
 	writes shop three
 	is_refused 6 "has data in its image's VOLUME /srv/db/rows" migrate shop/db --to "$2" --yes

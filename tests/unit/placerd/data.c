@@ -58,6 +58,12 @@ static void allow(struct world *world)
 	world->policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv']}");
 }
 
+static void allow_and_write(struct world *world)
+{
+	allow(world);
+	write_data(world);
+}
+
 static void finish(struct world *world)
 {
 	world->probes[0]->instances[0].finished = true;
@@ -164,7 +170,8 @@ static const struct row rows[] = {
 	      "{'restart':['db']}",
 	      "replace db.0 m1\nwarning: service db, slot 0, loses the data in its image's VOLUME "
 	      "/v, because "
-	      "the manifest specifies `update: start-first`; omit that to keep the data\nneeds m1"),
+	      "the manifest specifies `update: start-first`; omit that to keep the data, or "
+	      "mount a tmpfs there if it does not matter\nneeds m1"),
 	  .edit = write_data },
 	{ ROW("a migration is refused", "m1; m2", ONE("db", ""), RUNS, TO_M2,
 	      "refused: cannot migrate shop/db to m2: " WRITTEN ADOPT("")),
@@ -204,6 +211,12 @@ static const struct row rows[] = {
 	{ ROW("a changed placement hides it", "m1; m2", ONE("db", ""), RUNS, ONE("db", ON("m2")),
 	      "replace db.0 m2 from m1\n" LEAVES HIDES("in its image's VOLUME") "needs m1 m2"),
 	  .edit = write_data },
+	{ ROW("a host path hides it", "m1", ONE("db", ""), RUNS,
+	      ONE("db", ",'mounts':[{'bind':'/srv/db','target':'/v'}]"),
+	      "replace db.0 m1\n" LEAVES
+	      "warning: service db gets the host path /srv/db at /v, without the data in its "
+	      "image's VOLUME; to keep using that data, omit that mount\nneeds m1"),
+	  .edit = allow_and_write },
 	{ ROW("a mount leaves it", "m1", ONE("db", ""), RUNS, DATA("db", "", "colocated"),
 	      "replace db.0 m1\nvolume data m1 new\n" LEAVES
 	      "warning: service db gets the new volume data at /v, without the data in its image's "

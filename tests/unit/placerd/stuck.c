@@ -123,7 +123,23 @@ static const struct row rows[] = {
 	      "db.0@m2=ready", SHARED,
 	      "replace db.0 m1 from m2\nvolume data m1 new\nvolume data m2\nwarning: slot 0 of "
 	      "service db leaves the data of the shared volume data on machine m2, and gets the "
-	      "volume of machine m1\nneeds m1 m2") },
+	      "volume of machine m1\nwarning: service db leaves machine m2 without the data of the "
+	      "shared volume data; to keep using that data, let its `placement` permit machine "
+	      "m2\nneeds m1 m2") },
+	{ ROW("but it hides nothing if that machine is gone", "m1", SHARED, "db.0@m2=ready", SHARED,
+	      "start db.0 m1\nvolume data m1 new\nvolume data m2\nwarning: slot 0 of service db "
+	      "leaves the data of the shared volume data on machine m2, and gets the volume of "
+	      "machine m1\nwarning: machine m2 is not a member: instance shop.db.0.old of slot 0 "
+	      "of service db is left on that machine and will get no traffic\nneeds m1") },
+	{ ROW("without a slot, the choice among several copies is named",
+	      "m1; m2; volume data=m1; volume data=m2", DB_WEB(",'replicas':0", ""),
+	      "web.0@m1=ready", DB_WEB("", ""),
+	      "start db.0 m2\nvolume data m1\nvolume data m2\nwarning: volume data is on several "
+	      "machines, and service db gets the data on machine m2, which may not be the newest; "
+	      "choose with `placement`\nneeds m1 m2") },
+	{ ROW("unless the placement makes it", "m1; m2; volume data=m1; volume data=m2",
+	      DB_WEB(",'replicas':0", ""), "web.0@m1=ready", DB_WEB(ON("m1"), ""),
+	      "start db.0 m1\nvolume data m1\nvolume data m2\nneeds m1") },
 	{ ROW("two volumes on different machines", "m1; m2; volume more=m1", DB_WEB("", ""), RUNS,
 	      SHOP(SERVICE("db", ",'mounts':[{'volume':'more','target':'/"
 				 "m'},{'volume':'data','target':'/v'}]"),
