@@ -171,13 +171,25 @@ static bool has_engine(const struct planning *planning)
 static bool keep_lost(struct placing *placing, const struct slot *slot, const char *stays,
 		      const char *hint)
 {
-	if (!has_engine(placing->planning) || !is_unchanged(placing, slot) ||
-	    !stuck_placement_holds(placing, slot)) {
-		hint_refuse(placing, slot->slot);
-		return false;
+	if (has_engine(placing->planning) && is_unchanged(placing, slot) &&
+	    stuck_placement_holds(placing, slot)) {
+		stuck_keep(placing, slot, stays, hint);
+		return true;
 	}
-	stuck_keep(placing, slot, stays, hint);
-	return true;
+	/* No filter explains this refusal, because every member may be eligible. */
+	if (!host_find(placing->planning, slot->machine) && paths_bind(placing, slot) &&
+	    !volume_binding(placing))
+		plan_refuse(
+			placing->planning, nullptr,
+			"to start it without that data, create the path on a member, and name "
+			"that member in its `placement`",
+			"cannot replace slot %lld of service %s: its host path %s is on machine "
+			"%s, which is not a member",
+			(long long)slot->slot, placing->service->name, placing->path,
+			slot->machine);
+	else
+		hint_refuse(placing, slot->slot);
+	return false;
 }
 
 static bool keep_reachable(struct placing *placing, const struct slot *slot, const char *stays,

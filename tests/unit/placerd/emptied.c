@@ -147,8 +147,34 @@ static void check(const struct edit_case *row, enum warning_kind kind)
 	end_world(&world);
 }
 
+#define BOUND(more) WITH(SERVICE("db", ",'mounts':[{'bind':'/srv/db','target':'/v'}]" more))
+
+static void lose_path(struct world *world)
+{
+	replace_machine(world);
+	world->policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv/db']}");
+}
+
+static const struct row lost_paths[] = {
+	{ ROW("a changed service waits for the host path of a removed machine", "m1", BOUND(""),
+	      "db.0@m1=ready", BOUND(",'user':'1'"),
+	      "refused: cannot replace slot 0 of service db: its host path /srv/db is on machine "
+	      "m1, which is not a member => to start it without that data, create the path on a "
+	      "member, and name that member in its `placement`\n"),
+	  .edit = lose_path },
+	{ ROW("  and starts after that step", "m1", BOUND(""), "db.0@m1=ready", BOUND(ON("m2")),
+	      "start db.0 m2\n"
+	      "warning: service db mounts the host path /srv/db, which is not copied to machine "
+	      "m2\n"
+	      "warning: machine m1 is not a member: instance shop.db.0.old of slot 0 of service db "
+	      "is left on that machine and will get no traffic\n"
+	      "needs m2"),
+	  .edit = lose_path },
+};
+
 int main(void)
 {
+	try_rows(lost_paths, ARRAY_SIZE(lost_paths));
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
 		check(&cases[i], WARNING_PATH_EMPTIED);
 	for (size_t i = 0; i < ARRAY_SIZE(losses); i++)
