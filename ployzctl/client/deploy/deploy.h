@@ -366,7 +366,7 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 
 /* --- mistakes.c */
 
-/* For a Compose project without `name`: adds a warning if it replaces every committed service. */
+/* For a Compose project without `name`: adds a warning if it seems to replace another project. */
 void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest);
 void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind);
 /* Adds a refusal for each warning that the deploy would hide data, or replace another project. */

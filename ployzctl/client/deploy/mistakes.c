@@ -19,10 +19,11 @@ static bool is_added(const struct plan *plan, const char *service)
 	return !plan->compared;
 }
 
-static bool removes_service(const struct plan *plan)
+static bool removes_service(const struct plan *plan, const struct manifest *manifest)
 {
 	for (size_t i = 0; i < plan->n_slots; i++)
-		if (plan->slots[i].action == SLOT_REMOVE)
+		if (plan->slots[i].action == SLOT_REMOVE &&
+		    !manifest_service(manifest, plan->slots[i].service))
 			return true;
 	for (size_t i = 0; i < plan->n_warning_details; i++)
 		if (warning_is(&plan->warning_details[i], WARNING_SERVICE_REMOVED))
@@ -38,13 +39,29 @@ static bool mounts_existing(const struct plan *plan, const struct manifest *mani
 	return false;
 }
 
+/* Many projects keep their file in a directory with such a name. */
+static bool is_common_directory(const char *name)
+{
+	static char *const names[] = {
+		"docker", "compose", "docker-compose", "deploy", "deployment", "app",  "src",
+		"infra",  "server",  "stack",	       "prod",	 "production", nullptr
+	};
+
+	return strv_contains(names, name);
+}
+
+/* Two projects may have a service such as `db` in common. For a common directory, it is therefore
+ * enough that one service takes the place of another. */
 void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 {
-	if (plan->removes_all || !removes_service(plan))
+	size_t added = 0;
+
+	if (plan->removes_all || !removes_service(plan, manifest))
 		return;
 	for (size_t i = 0; i < manifest->n_services; i++)
-		if (!is_added(plan, manifest->services[i].name))
-			return;
+		added += is_added(plan, manifest->services[i].name);
+	if (added < manifest->n_services && !(added && is_common_directory(plan->ns)))
+		return;
 	plan_add_warning(
 		plan,
 		warning_new(
@@ -53,8 +70,10 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 				      "use --namespace; after such a deploy, `ployzctl "
 				      "rollback %s --to %lld` brings them back",
 				      plan->ns, (long long)plan->revision),
-			"this project has no `name`, and removes every service of "
+			"this project has no `name`, and %s of "
 			"namespace %s, which may be another project's%s",
+			added < manifest->n_services ? "replaces services"
+						     : "removes every service",
 			plan->ns,
 			mounts_existing(plan, manifest)
 				? "; it can also write to their volumes, which no rollback undoes"
