@@ -35,7 +35,8 @@ manifest renamed >"$work/renamed.yaml"
 succeeds deploy -f "$work/shop.yaml"
 append shop.test a
 
-is_refused 6 accept-hidden-data deploy -f "$work/renamed.yaml" --yes
+is_refused 6 'without the data of volume' deploy -f "$work/renamed.yaml" --yes
+said 'to deploy anyway, add --accept-hidden-data'
 said 'gets the new volume renamed at /data, without the data of volume data'
 has_lines shop.test a
 succeeds deploy -f "$work/renamed.yaml" --accept-hidden-data

@@ -31,6 +31,11 @@ deploys() {
 	${outcome:-succeeds} deploy -f "$work/$1.yaml" --yes
 }
 
+hides_data() { # hides_data COMMAND...
+	is_refused 6 "the data in its image's VOLUME" "$@"
+	said 'to deploy anyway, add --accept-hidden-data'
+}
+
 writes() { # writes NAMESPACE LINE
 	succeeds exec "$1/db" -- sh -c "echo $2 >>/srv/db/rows/table"
 }
@@ -82,7 +87,7 @@ replacements() { # replacements MACHINE OTHER
 	leaves "$1" 2
 	case_result "$1: a failed deploy keeps it" "$work/out"
 
-	outcome='is_refused 6 accept-hidden-data'
+	outcome=hides_data
 	deploys shop "$1" 'env: {V: three}, update: start-first'
 	outcome=''
 	has_rows shop 'one two'
@@ -94,7 +99,7 @@ replacements() { # replacements MACHINE OTHER
 
 	writes shop three
 	is_refused 6 "has data in its image's VOLUME /srv/db/rows" migrate shop/db --to "$2" --yes
-	outcome='is_refused 6 accept-hidden-data'
+	outcome=hides_data
 	deploys shop "$2"
 	outcome=''
 	succeeds deploy -f "$work/shop.yaml" --yes --accept-hidden-data
@@ -150,7 +155,7 @@ below_volume() { # below_volume MACHINE OTHER
 new_volume() {
 	deploys fresh m1
 	writes fresh one
-	outcome='is_refused 6 accept-hidden-data'
+	outcome=hides_data
 	deploys fresh m1 'mounts: [{volume: data, target: /srv/db/rows}]' 'data: {}'
 	outcome=''
 	grep -m 1 "without the data in its image's VOLUME" "$work/out" >"$work/advice"
