@@ -42,10 +42,9 @@ static bool mounts_existing(const struct plan *plan, const struct manifest *mani
 /* Many projects keep their file in a directory with such a name. */
 static bool is_common_directory(const char *name)
 {
-	static char *const names[] = {
-		"docker", "compose", "docker-compose", "deploy", "deployment", "app",  "src",
-		"infra",  "server",  "stack",	       "prod",	 "production", nullptr
-	};
+	static char *const names[] = { "docker",     "compose", "docker-compose", "deploy",
+				       "deployment", "src",	"infra",	  "server",
+				       "stack",	     "prod",	"production",	  nullptr };
 
 	return strv_contains(names, name);
 }
