@@ -81,7 +81,7 @@ has_lines shop.test production && has_lines staging.test branch
 result 'a branch may have its own path, which the source then does not get'
 
 succeeds rollback staging --to 1
-succeeds deploy -f "$work/app.yaml"
+succeeds deploy -f "$work/app.yaml" --accept-hidden-data
 is_refused 6 "write to the host path $uploads/b: namespace shop" rollback staging --to 2
 succeeds ns rm staging --yes
 is_refused 6 "write to the host path $uploads/b: namespace shop" rollback staging --to 2
@@ -90,7 +90,7 @@ result 'a rollback does not return to a path that the source has now, also after
 # --- secrets
 
 manifest a true
-succeeds deploy -f "$work/app.yaml"
+succeeds deploy -f "$work/app.yaml" --accept-hidden-data
 succeeds ns rm staging --volumes --yes
 branch
 shows staging.test /env/KEY production

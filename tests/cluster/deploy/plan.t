@@ -91,9 +91,12 @@ like "$out" '~ env.A, env.B: version 1 of secret compose-env-shop to version 2 o
 unlike "$out" 'hunter|no `name`' 'without its value, or a warning'
 
 before=$(state)
-run replies n "deploy -f $wiki"
-exits 1 'the second project is declined'
-like "$out" 'removes every service of namespace docker' 'after a warning'
+run replies y "deploy -f $wiki"
+exits 6 'the second project is refused on a terminal'
+like "$out" 'removes every service of namespace docker' 'with the reason'
+run on m1 deploy -f "$wiki" --yes </dev/null
+exits 6 'and in a script with --yes'
+like "$err" '`ployzctl rollback docker --to 1`.*--accept-hidden-data' 'which gets the option and the way back'
 is "$(state)" "$before" 'no secret and no revision is stored'
 unlike "$(on m1 plan -f "$wiki" --namespace docker)" 'no `name`' '--namespace is a choice'
 sed '1i name: docker' "$wiki" >"$wiki.named"
@@ -101,14 +104,9 @@ run on m1 plan -f "$wiki.named"
 exits 1 'a project with a name has a plan'
 unlike "$out" 'no `name`' 'without the warning'
 
-run on m1 --json deploy -f "$wiki" </dev/null
-exits 0 'a script deploys it'
-like "$err" 'run `ployzctl rollback docker --to 1`' 'and gets the way back'
-ok 'which works without a question' replies n 'rollback docker --to 1'
+run on m1 --json deploy -f "$wiki" --accept-hidden-data </dev/null
+exits 0 'that option deploys it'
+ok 'the way back works without a question' replies n 'rollback docker --to 1'
 like "$(on m1 ps docker)" ' shop .* ready' 'the first project runs again'
-run replies y "deploy -f $wiki"
-exits 0 'the answer yes deploys'
-run replies y "deploy -f $shop"
-is "$code $(echo "$out" | grep -c 'y/N')" '0 1' 'a deploy that stores secrets asks once'
-ok '--yes skips the question' replies n "deploy -f $wiki --yes"
+ok 'the option needs no answer on a terminal' replies n "deploy -f $wiki --accept-hidden-data"
 done_testing
