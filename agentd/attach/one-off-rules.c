@@ -6,8 +6,9 @@
 #include "lib/model/rules/mounts.h"
 
 static constexpr char SERVERS[] =
-	"postgres postmaster mysqld mysqld_safe mariadbd mariadbd-safe mongod redis-server "
-	"valkey-server influxd rabbitmq-server etcd clickhouse-server cockroach sqlservr";
+	"postgres postmaster pg_ctl pg_ctlcluster mysqld mysqld_safe mariadbd mariadbd-safe mongod "
+	"redis-server valkey-server influxd rabbitmq-server etcd clickhouse-server cockroach "
+	"sqlservr";
 static constexpr char IMAGES[] =
 	"postgres postgresql postgis pgvector timescaledb mysql mariadb mongo mongodb couchdb "
 	"influxdb rabbitmq redis valkey etcd clickhouse-server elasticsearch opensearch cassandra "

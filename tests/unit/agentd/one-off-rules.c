@@ -85,6 +85,7 @@ static const struct row databases[] = {
 	{ "so is a service that finishes", { "image=postgres once", "psql", "ls" }, "writes" },
 	{ "an option allows writes", { "write", "postgres", "ls" }, "writes" },
 	{ "but no server", { "write colocated image=postgres", "start", "postgres" }, "refused" },
+	{ "nor its starter", { "write", "postgres", "pg_ctl,start" }, "refused" },
 	{ "a host path with its files", { "bind=/x target=/var/lib/x", "mongod", "ls" }, "reads" },
 	{ "  at /data", { "bind=/x target=/data/db", "mongod", "ls" }, "reads" },
 	{ "  at /bitnami", { "bind=/x target=/bitnami/x", "mongod", "ls" }, "reads" },
