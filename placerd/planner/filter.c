@@ -408,6 +408,16 @@ enum filter filter_host(const struct placing *placing, const struct host *host, 
 	return FILTER_COUNT;
 }
 
+bool filter_placement_holds(const struct placing *placing, const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+	const struct member removed = { .id = slot->machine };
+
+	return filter_same_placement(placing) ||
+	       !filter_placement_key(&placing->service->placement,
+				     host ? host->view->member : &removed);
+}
+
 const char *filter_path(enum filter filter)
 {
 	return filters[filter].path;

@@ -36,7 +36,7 @@ static bool leaves_paths(const struct placing *placing)
 
 bool paths_bind(const struct placing *placing, const struct slot *slot)
 {
-	return placing->path && !leaves_paths(placing) && stuck_placement_holds(placing, slot);
+	return placing->path && !leaves_paths(placing) && filter_placement_holds(placing, slot);
 }
 
 /* In a failover, a changed `placement` does not free the service from its path, because the

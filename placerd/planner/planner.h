@@ -237,6 +237,8 @@ const char *filter_placement_key(const struct placement *placement, const struct
 bool filter_has_placement(const struct service *service);
 /* Whether the manifest has the service's committed `placement`. */
 bool filter_same_placement(const struct placing *placing);
+/* Whether `placement` is unchanged or allows the slot's machine. */
+bool filter_placement_holds(const struct placing *placing, const struct slot *slot);
 /* Returns the manifest field that a filter concerns, relative to the service. */
 const char *filter_path(enum filter filter);
 

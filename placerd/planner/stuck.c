@@ -136,28 +136,18 @@ static bool is_unchanged(const struct placing *placing, const struct slot *slot)
 	       (!placing->pinned && only_stays(placing));
 }
 
-bool stuck_placement_holds(const struct placing *placing, const struct slot *slot)
-{
-	const struct host *host = host_find(placing->planning, slot->machine);
-	const struct member removed = { .id = slot->machine };
-
-	return filter_same_placement(placing) ||
-	       !filter_placement_key(&placing->service->placement,
-				     host ? host->view->member : &removed);
-}
-
 bool stuck_is_held(const struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *why = held_why(placing, slot, NULL);
 
-	return why && is_unchanged(placing, slot) && stuck_placement_holds(placing, slot);
+	return why && is_unchanged(placing, slot) && filter_placement_holds(placing, slot);
 }
 
 bool stuck_has_written(const struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *why = held_written(placing, slot, nullptr);
 
-	return why && !volume_binding(placing) && stuck_placement_holds(placing, slot);
+	return why && !volume_binding(placing) && filter_placement_holds(placing, slot);
 }
 
 static bool has_engine(const struct planning *planning)
@@ -172,7 +162,7 @@ static bool keep_lost(struct placing *placing, const struct slot *slot, const ch
 		      const char *hint)
 {
 	if (has_engine(placing->planning) && is_unchanged(placing, slot) &&
-	    stuck_placement_holds(placing, slot)) {
+	    filter_placement_holds(placing, slot)) {
 		stuck_keep(placing, slot, stays, hint);
 		return true;
 	}

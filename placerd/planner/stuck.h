@@ -11,8 +11,6 @@ void stuck_keep(struct placing *placing, const struct slot *slot, const char *st
 void stuck_keep_one(struct placing *placing, const struct slot *slot);
 /* Calls stuck_keep_one() for every committed slot. */
 void stuck_keep_rest(struct planning *planning);
-/* Whether `placement` is unchanged or allows the slot's machine. */
-bool stuck_placement_holds(const struct placing *placing, const struct slot *slot);
 /* Whether a deploy keeps the slot because held_why() has a reason, and nothing of it changes. */
 bool stuck_is_held(const struct placing *placing, const struct slot *slot);
 /* Whether a deploy keeps the slot because held_written() has a reason, and neither `placement` nor
