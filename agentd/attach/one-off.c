@@ -223,14 +223,15 @@ void one_off_explain(const struct one_off *one_off, bool terminal)
 	const char *read_only = one_off_data_read_only(one_off->data);
 
 	if (one_off->entrypoint.skipped)
-		strbuf_printf(&note,
-			      "ployzctl: the entry point `%s` was skipped; if the command needs it, "
-			      "add --with-entrypoint%s%s\n",
-			      one_off->entrypoint.skipped,
-			      one_off_data_refuses_entrypoint(one_off->data)
-				      ? " --no-volumes, or run the entry point with `exec`"
-				      : "",
-			      terminal ? "\r" : "");
+		strbuf_printf(
+			&note,
+			"ployzctl: the entry point `%s` was skipped; if the command needs it, "
+			"add --with-entrypoint%s%s\n",
+			one_off->entrypoint.skipped,
+			one_off_data_refuses_entrypoint(one_off->data)
+				? " --no-volumes, or run the entry point with `exec`"
+				: "",
+			terminal ? "\r" : "");
 	if (read_only)
 		strbuf_printf(&note,
 			      "ployzctl: %s was read-only, because a database is using it; if the "

@@ -91,28 +91,28 @@ enum transfer_task {
 };
 struct transfer {
 	struct agentd *agentd;
-	struct volume_order *order;  /* the deploy and the copy */
-	const char *ns;		     /* of the copy; points into `order` */
-	char *name;		     /* of the engine volume */
-	char *path;		     /* its directory; NULL: not known yet */
-	enum transfer_task task;     /* the current or last task */
-	struct volume_step step;     /* the state of that task */
-	bool ended;		     /* no more commands are executed */
-	int64_t passes;		     /* passes that have succeeded */
-	bool complete;		     /* the last pass has succeeded; on the source, it was final */
-	struct volume_send *send;    /* the last pass that was requested, or NULL */
-	char *listing;		     /* the helper's name for the state of the passes, or NULL */
-	uint64_t listing_usec;	     /* wall clock: when all its files were read */
-	char *continues;	     /* the deploy from which `listing` was taken, or NULL */
-	uint64_t compared_usec;	     /* wall clock: when that deploy has ended */
-	uint64_t freeze_usec;	     /* the limit of `freeze` */
-	bool native;		     /* the passes are btrfs streams */
-	bool confirmed;		     /* the new copy is complete and synced */
-	char *source;		     /* the directory to adopt or clone, or the basis, or NULL */
-	char *original;		     /* the engine volume to clone or to continue, or NULL */
-	struct timer *room;	     /* set while room is made for the copy */
-	uint64_t room_pass;	     /* see old_images_make_room() */
-	int64_t source_bytes;	     /* disk space of the data to adopt */
+	struct volume_order *order; /* the deploy and the copy */
+	const char *ns;		    /* of the copy; points into `order` */
+	char *name;		    /* of the engine volume */
+	char *path;		    /* its directory; NULL: not known yet */
+	enum transfer_task task;    /* the current or last task */
+	struct volume_step step;    /* the state of that task */
+	bool ended;		    /* no more commands are executed */
+	int64_t passes;		    /* passes that have succeeded */
+	bool complete;		    /* the last pass has succeeded; on the source, it was final */
+	struct volume_send *send;   /* the last pass that was requested, or NULL */
+	char *listing;		    /* the helper's name for the state of the passes, or NULL */
+	uint64_t listing_usec;	    /* wall clock: when all its files were read */
+	char *continues;	    /* the deploy from which `listing` was taken, or NULL */
+	uint64_t compared_usec;	    /* wall clock: when that deploy has ended */
+	uint64_t freeze_usec;	    /* the limit of `freeze` */
+	bool native;		    /* the passes are btrfs streams */
+	bool confirmed;		    /* the new copy is complete and synced */
+	char *source;		    /* the directory to adopt or clone, or the basis, or NULL */
+	char *original;		    /* the engine volume to clone or to continue, or NULL */
+	struct timer *room;	    /* set while room is made for the copy */
+	uint64_t room_pass;	    /* see old_images_make_room() */
+	int64_t source_bytes;	    /* disk space of the data to adopt */
 	int64_t source_inodes;
 	char *warning;		     /* about the room that the adoption leaves, or NULL */
 	struct timer *input;	     /* set while an import waits for the operator */

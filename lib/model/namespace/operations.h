@@ -39,7 +39,8 @@ enum trait {
 
 	/* It brings back what has run before, so it may use all the room of a disk. */
 	TRAIT_REPAIRS = 1 << 18,
-	/* It changes only numbers of replicas, so its revision displaces no earlier one's images. */
+	/* It changes only numbers of replicas, so its revision displaces no earlier one's images.
+	 */
 	TRAIT_SCALES = 1 << 19,
 };
 

@@ -48,9 +48,9 @@ struct capture {
 	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
 	int64_t source;	  /* generation of the copy that was read; 0: not known */
 	enum proof proof;
-	bool written;  /* a deploy that promoted it has started a container on it */
-	char *mark;    /* the site of the mark that it has left at its source, or NULL */
-	int64_t bytes; /* its disk space; 0: not known */
+	bool written;	/* a deploy that promoted it has started a container on it */
+	char *mark;	/* the site of the mark that it has left at its source, or NULL */
+	int64_t bytes;	/* its disk space; 0: not known */
 	int64_t inodes; /* 0: not known */
 	/* For a standby whose volume has since lost most of its data: when it is deleted; RFC 3339.
 	 */
@@ -85,9 +85,9 @@ struct volume_copy {
 	struct capture *capture; /* set in COPY_KEPT, and while a snapshot is being promoted */
 	bool resumable;		 /* in COPY_RECEIVING: a later deploy may continue from its files */
 	char *expires; /* for such a copy whose deploy has failed: when it is deleted; RFC 3339 */
-	int64_t superseded_bytes; /* for such a copy that was a standby: its disk space */
+	int64_t superseded_bytes;  /* for such a copy that was a standby: its disk space */
 	int64_t superseded_inodes; /* 0: not known */
-	struct data_age *age;	  /* NULL: it is live or a snapshot, or from an earlier release */
+	struct data_age *age;	   /* NULL: it is live or a snapshot, or from an earlier release */
 	/* The remaining fields are observed, and never stored. */
 	struct capture_marks *marks; /* NULL: it has none */
 	char *engine_name;
@@ -131,11 +131,11 @@ struct volume_listed {
 	int64_t disk_bytes;	  /* the size of that disk; 0: not known */
 	/* The same three for inodes; all are 0 if the disk has no limit, or it is not known. */
 	int64_t free_inodes, superseded_inodes, disk_inodes;
-	int64_t pool_bytes;	  /* free space for the driver btrfs; -1: see `pool_problem` */
-	int64_t pool_disk_bytes;  /* the size of the pool; 0: not known */
-	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
-	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
-	char *hint;	    /* next step for `problem` */
+	int64_t pool_bytes;	 /* free space for the driver btrfs; -1: see `pool_problem` */
+	int64_t pool_disk_bytes; /* the size of the pool; 0: not known */
+	char *pool_problem;	 /* why it has no usable pool although one is configured, or NULL */
+	char *problem;		 /* why this machine cannot send or receive volumes, or NULL */
+	char *hint;		 /* next step for `problem` */
 };
 
 /* A command about one copy. */
@@ -219,7 +219,7 @@ struct volume_step {
 	int64_t disk_bytes; /* confirm: disk space in use */
 	int64_t links;	    /* measure, confirm: as in struct volume_copy */
 	int64_t free_inodes, disk_inodes; /* check, disk: as in struct volume_listed */
-	char *digest;	    /* confirm: digest of the names and metadata */
+	char *digest;			  /* confirm: digest of the names and metadata */
 	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
 			   read */
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */

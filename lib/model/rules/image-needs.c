@@ -121,9 +121,9 @@ static void add_rows(struct need_walk *walk, const struct head_revision *oldest_
 		const struct head_revision *known = &oldest_first[i];
 
 		if (!walk->n_rows || known->revision < walk->rows[walk->n_rows - 1].revision)
-			*array_add(walk->rows, walk->n_rows) = (struct walked_revision){
-				known->revision, known->release, image_revision_counts(known->verb)
-			};
+			*array_add(walk->rows, walk->n_rows) =
+				(struct walked_revision){ known->revision, known->release,
+							  image_revision_counts(known->verb) };
 	}
 }
 

@@ -76,8 +76,9 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 		return session_refuse(FAILURE_INVALID, "leave out that option",
 				      "cannot schedule `%s` with -T: %s", row->verb, row->why);
 	if (arguments_value(command, "no-volumes") && arguments_value(command, "write-volumes"))
-		return session_refuse(FAILURE_INVALID, "specify only one of them",
-				      "cannot schedule `run` with --no-volumes and --write-volumes");
+		return session_refuse(
+			FAILURE_INVALID, "specify only one of them",
+			"cannot schedule `run` with --no-volumes and --write-volumes");
 	if (arguments_has(trial->verb, "older-than") && !arguments_value(command, "older-than"))
 		return session_refuse(
 			FAILURE_INVALID,

@@ -200,13 +200,12 @@ int spares_note(const struct workload *workload, struct problem_list *notes)
 		const struct plan *plan = survey.plans.items[i].value;
 
 		for (size_t j = 0; plan && j < plan->n_spares; j++)
-			problem_add(
-				notes, PROBLEM_IMAGE_SINGLE_COPY,
-				OBJECT_OF(plan->ns, plan->spares[j].service),
-				next_step_new("run `ployzctl heal` to copy it"),
-				"the image of service %s/%s on machine %s has no second copy "
-				"that the service could use",
-				plan->ns, plan->spares[j].service, plan->spares[j].machine);
+			problem_add(notes, PROBLEM_IMAGE_SINGLE_COPY,
+				    OBJECT_OF(plan->ns, plan->spares[j].service),
+				    next_step_new("run `ployzctl heal` to copy it"),
+				    "the image of service %s/%s on machine %s has no second copy "
+				    "that the service could use",
+				    plan->ns, plan->spares[j].service, plan->spares[j].machine);
 	}
 	return 0;
 }

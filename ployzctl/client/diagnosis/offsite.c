@@ -91,8 +91,8 @@ static int64_t overdue_since_s(const struct status *status, int64_t saved_s)
 	return now_s > due_s + grace_s ? due_s : 0;
 }
 
-/* While `lacks_data` is a problem of its own, only a missing backup of the rest is reported, so that
- * this further failure causes an alert. */
+/* While `lacks_data` is a problem of its own, only a missing backup of the rest is reported, so
+ * that this further failure causes an alert. */
 static void add_overdue(const struct status *status, bool lacks_data, struct problem_list *problems)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);

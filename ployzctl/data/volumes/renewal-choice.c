@@ -3,7 +3,7 @@
 
 #include "lib/model/rules/restore-placement.h"
 
-/* Only the record tells whether a silent machine has one. */
+/* Only the record shows whether a silent machine has one. */
 static bool has_standby(const struct inventory *inventory, const char *volume, const char *machine)
 {
 	const struct inventory_item *record = inventory_record(inventory, volume);

@@ -77,7 +77,8 @@ static void check(const struct row *row, struct status *status)
 		ok(str_starts(problems.problems[0].next, row->next), "%s", row->next);
 }
 
-/* No backup is complete while a service writes to a host path. `saved` is the last one of the rest. */
+/* No backup is complete while a service writes to a host path. `saved` is the last one of the rest.
+ */
 static void check_outside(struct status *status, int saved, const char *expected, const char *name)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = {};
