@@ -19,6 +19,11 @@ derived_keys() { # derived_keys old|new
 	"$1" --json ns manifest shop | grep -Eo '"(fail_fast|check_[a-z_]*|compose_networks|follow_addresses|overlap|sticky)"' | sort -u | xargs
 }
 
+# The placerd of the release reports the other place of the derived keys as a change.
+changes() { # changes old|new
+	"$1" plan 2>/dev/null | sed -n 's/^ *[-+~] //p' | xargs
+}
+
 branch_secrets() {
 	new --json ns manifest staging | grep -o '"secret":"[^"]*"' | cut -d '"' -f 4
 }
@@ -42,11 +47,12 @@ KEYS='check_from_image check_interval check_retries fail_fast sticky'
 
 lab_start 'the release starts' "$RELEASE/build" "$BUILD/nats"
 ok 'it deploys the project' old deploy
-ok "with the release's daemons, this tree's client finds no change" new plan
+is "$(changes new)" 'namespace derived keys: beside the manifest to in the manifest' \
+	"with the release's daemons, this tree's client would only move the derived keys"
 echo PASSWORD=two >"$work/shop/.env"
 ok 'it deploys a change' new deploy
 is "$(derived_keys old)" "$KEYS" "the release's daemons have got the derived keys"
-ok "the release's client finds no change" old plan
+is "$(changes old)" 'namespace derived keys: in the manifest to beside the manifest' "the release's client would only move them back"
 echo '{"PASSWORD":"own"}' >"$work/own"
 ok 'it stores the values of a branch' old secret set staging/compose-env-web -f "$work/own"
 ok 'and creates that branch' old branch shop staging --to m1

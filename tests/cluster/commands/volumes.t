@@ -49,7 +49,7 @@ for to in m1 m2; do
 	ok "$to: a snapshot is taken beside a command" ployzctl volume snapshot data/files
 	ok 'which continues' within 30 has_counted "$(($(counted) + 3))"
 	[ $to = m1 ] && next=m2 || next=m1
-	ok 'the volume moves' ployzctl migrate data/web --to $next --yes
+	ok 'the volume moves' ployzctl migrate data/web --to "$next" --yes
 	wait "$started"
 	like "$? $(tail -n 1 "$work/count.log")" '^125 .*sealed for a move' 'which ends the command'
 	ok 'and loses none of its writes' test "$(ployzctl run data/web -- busybox tail -n 1 /data/log)" -ge "$(counted)"
