@@ -88,10 +88,9 @@ said incomplete
 case_result 'with both upgraded, the superseded standbys are partial copies, also for the ployzctl of the release' "$work/out"
 
 installs m2 "$RELEASE/build"
-# The release deletes a partial copy that would stay for more than two days.
-within 60 has_count there m2 1 || wrong "the disks have $(copies there | xargs)"
+[ "$(listed there partial)" = "$superseded" ] || wrong "the release lacks $superseded: $(ctl volume ls 2>&1)"
 has_tree "$(cluster_dir=$lab/m2 listed there standby)" "$spaces/there/tree"
 refreshes_through m2 m1 m1 m2
-within 30 has_count there m2 1 || wrong "the disks have $(copies there | xargs)"
-case_result "the release's agentd deletes such a copy and keeps the standby, and the refreshes continue" "$work/out"
+within 30 has_count there m2 2 || wrong "the disks have $(copies there | xargs)"
+case_result "the release's agentd keeps such a copy and the standby, and the refreshes continue" "$work/out"
 done_testing
