@@ -4,6 +4,7 @@
 #define PLOYZ_PREVIOUS_RELEASE_H
 
 #include <jansson.h>
+#include <string.h>
 
 /* Keys that are sent as true in every volume_listed and in every ticket. Without them, that version
  * copies volumes without comparing their contents, which this version refuses. */
@@ -42,6 +43,23 @@ static inline void previous_add_to_head(const void *, json_t *json)
 {
 	if (json_object_get(json, "lineage"))
 		json_object_set_new(json, "features", json_pack("[s]", "ship"));
+}
+
+/* Adds the constants above that verbs print to the properties of an object's JSON Schema. */
+static inline void previous_describe(const char *object, json_t *properties)
+{
+	static const char *const members[][3] = {
+		{ "head", "features", "array" },	{ "machine_facts", "features", "array" },
+		{ "store_probe", "features", "array" }, { "plan", "continuity", "boolean" },
+		{ "plan", "alike", "boolean" },
+	};
+
+	for (size_t i = 0; i < _Countof(members); i++)
+		if (strcmp(members[i][0], object) == 0)
+			json_object_set_new(properties, members[i][1],
+					    json_pack("{s:s, s:s}", "type", members[i][2],
+						      "description",
+						      "a constant, which the next release omits"));
 }
 
 /* Without this, its placerd reports that the client lacks `failover`. */

@@ -2,6 +2,8 @@
  * version may add. */
 #include "ployzctl/meta/schema/schema.h"
 
+#include "lib/base/previous-release.h"
+
 const struct output *output_find(const char *verb)
 {
 	for (const struct output *output = outputs; output->verb; output++)
@@ -31,6 +33,7 @@ static bool is_always_present(const struct codec_field *field)
 static void add_fields(struct generator *generator, const struct codec_schema *schema,
 		       json_t *properties, json_t *required)
 {
+	previous_describe(schema->name, properties);
 	if (schema->keyed)
 		json_object_set_new(properties, "name", generator_literal("{'type':'string'}"));
 	for (const struct codec_field *field = schema->fields; field->key; field++) {
