@@ -38,19 +38,19 @@ image_parts() {
 	by_hand snapshots --json --tag shared:1 | jq -r '.[].id'
 }
 
-deploys() { # deploys MORE-MOUNTS MORE-VOLUMES
+deploys() { # deploys MORE-MOUNTS MORE-VOLUMES [OPTION]
 	{
 		web_manifest shop 1 one
 		echo "    mounts: [{volume: data, target: /data}$1]"
 		echo "volumes: {data: {}$2}"
 	} >"$work/shop.yaml"
-	succeeds deploy -f "$work/shop.yaml" --yes
+	succeeds deploy -f "$work/shop.yaml" --yes ${3:+"$3"}
 }
 
 # shellcheck disable=SC2119 # it needs no option
 cluster_with_images
 deploys ', {volume: files, target: /files}' ', files: {}'
-deploys '' ''
+deploys '' '' --accept-hidden-data
 files=$(ctl volume ls shop -o wide | awk '$1 == "shop/files" { print $NF }')
 
 is_refused 2 'not a known value' offsite set "$repository" --images none

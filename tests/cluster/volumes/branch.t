@@ -197,7 +197,8 @@ rolls_back() {
 	manifest v3 && succeeds deploy -f "$work/app.yaml"
 	[ "$(ctl volume ls "$ns" | grep -c ' revision-')" -eq 4 ] || wrong "not the snapshots of two revisions: $(ctl volume ls "$ns")"
 	succeeds volume prune "$ns" --yes
-	[ "$(ctl volume ls "$ns" | grep -c "^$ns/")" -eq 2 ] || wrong "prune leaves more: $(ctl volume ls "$ns")"
+	said "not pruned: snapshot kept of volume $ns/files"
+	[ "$(ctl volume ls "$ns" | grep -c "^$ns/")" -eq 3 ] || wrong "prune leaves more than the named snapshot: $(ctl volume ls "$ns")"
 	has_lines "$ns.test" 'one source last'
 	result 'the last snapshots stay until they are pruned'
 }
