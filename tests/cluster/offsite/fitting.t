@@ -12,14 +12,15 @@ apart "$0"
 
 MEMORY_MB=$(awk '/^MemTotal/ { print int($2 / 1024 * 0.55) }' /proc/meminfo)
 
-deploy_text() {
+deploy_text() { # deploy_text [OPTION]
 	cat >"$work/manifest.yaml"
-	ctl deploy -f "$work/manifest.yaml" --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+	ctl deploy -f "$work/manifest.yaml" --yes "$@" >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 }
 
-# deploy_shop NAME [MOUNT]: web answers with NAME, and is not root. Only m2 has its image.
+# deploy_shop NAME [MOUNT]: web answers with NAME, and is not root. Only m2 has its image. Without MOUNT, it gives up
+# an earlier one.
 deploy_shop() {
-	deploy_text <<-END
+	deploy_text --accept-hidden-data <<-END
 	$(web_manifest shop 1 "$1")
 	    user: '65534'
 	    pull: never
