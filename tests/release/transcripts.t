@@ -46,7 +46,8 @@ sub replay {
 	}
 	my $pid = fork // die "cannot fork: $!\n";
 	if (!$pid) {
-		my (undef, $tap) = run(qw(tests/contain 0 env -C), $copy, 'UPDATE=1', "BUILD=$copy/build", $test =~ s/^\Q$tree/$copy/r);
+		my (undef, $tap) = run(qw(tests/contain 0 env -C), $copy, 'UPDATE=1', "BUILD=$copy/build", "HOME=$copy/home",
+			$test =~ s/^\Q$tree/$copy/r);
 		spew("$copy/tap", $tap);
 		POSIX::_exit(0);
 	}
@@ -120,6 +121,13 @@ sub with_json {
 	return join '', @lines;
 }
 
+# Leaves out the commands of the sections whose fakes play a version that cannot run beside this tree. Their entries
+# and answers stay for the later sections.
+sub without_older_versions {
+	my $older = qr/^## (?:an older member refuses the|logs from an older agentd|logs --previous)/;
+	return join '', map { /$older/ ? s/^(?:[\$>|!\[]|\^C).*\n(?:\t.*\n)*//gmr : $_ } split /^(?=## )/m, $_[0];
+}
+
 sub compare {
 	my ($file, $old, $new, $recorded) = @_;
 	my @new = commands($new);
@@ -138,9 +146,10 @@ mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" a
 	or die "cannot prepare $tree: $!\n";
 my %tests = map { slurp($_) =~ m{transcript\.pl (tests/\S+\.txt)} ? ($1 => $_) : () } glob "$tree/tests/program/*/*.t";
 my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/program/transcripts/*" or die "the release has no transcripts\n";
-for my $file (@files) {
+# features.txt has only clusters with such versions.
+for my $file (grep { !m{/features\.txt$} } @files) {
 	my $test = $tests{$file} // die "cannot find the test that runs $file\n";
-	my $recorded = slurp("$tree/$file");
+	my $recorded = without_older_versions(slurp("$tree/$file"));
 	my $json = with_json($recorded);
 	my @with_json = map { replay($test, $file, $json, $_) } $json eq $recorded ? () : ($OLD, $NEW);
 

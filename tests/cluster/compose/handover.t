@@ -15,7 +15,7 @@ deploy_project() {
 		echo 'services:'
 		cat
 	} >compose.yaml
-	run ployzctl deploy --yes -v
+	run ployzctl deploy --yes -v ${accepted:+"$accepted"}
 	printed="$code $(echo "$err $out" | tr '\n' ' ')"
 }
 container_of() {
@@ -74,7 +74,11 @@ for engine in podman docker; do
 	named other pg16
 	like "$printed" '^2 .*has the `name` of volume data' 'and so is a changed key'
 	named other pg17
-	like "$printed" '^0 ' 'both together give a new volume'
+	like "$printed" '^6 .*--accept-hidden-data' 'both together would hide the data'
+	accepted=--accept-hidden-data
+	named other pg17
+	accepted=''
+	like "$printed" '^0 ' 'and give a new volume with that option'
 done
 
 ported() {
