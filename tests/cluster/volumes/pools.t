@@ -72,6 +72,7 @@ succeeds volume snapshot shop/data --name linked
 ctl volume export shop/data --snapshot linked 2>"$work/out" | tar -xO ./ballast | cmp -s - "$spaces/shop/ballast" ||
 	wrong 'the snapshot differs'
 succeeds volume show shop/data && said 'snapshot linked on m1: made by the file system'
+succeeds volume rm shop/data linked --yes
 case_result 'on XFS, a snapshot of a dir shares its blocks' "$work/out"
 
 ballast shop 4096
