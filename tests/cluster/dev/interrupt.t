@@ -213,7 +213,11 @@ run $make demo-end
 like "$out" 'No demo' 'once more: none runs'
 
 # --- make check
+# A runner deletes the log of each test that it starts, and the suite includes this test. These runners get an empty folder.
+mkdir -p "$work/output" "$BUILD/test-output" && mount --bind "$work/output" "$BUILD/test-output" || bail 'cannot cover the logs of other tests'
+note_things
 interrupted 'make check' 'started tests' env JOBS=1 $make check
 interrupted 'make check-suite' 'started tests' env JOBS=1 $make check-suite
 interrupted_when 'a test of a whole cluster' store_runs tests/run tests/cluster/dev/dev.t
+umount "$BUILD/test-output"
 done_testing
