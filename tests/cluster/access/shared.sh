@@ -47,6 +47,7 @@ pay_manifest >"$work/pay.yaml"
 should ctl deploy -f "$work/pay.yaml"
 should ctl exec pay/web -- sh -c 'echo earlier >/data/file'
 should ctl volume snapshot pay/data --name before
+should ctl volume snapshot pay/data # `volume prune` would delete only this one
 should ctl exec pay/web -- sh -c 'echo records >/data/file'
 should ctl branch pay pay-test --yes
 ctl cert ca >"$work/ca.pem"

@@ -30,6 +30,12 @@ deploys() {
 	succeeds deploy -f "$work/next.yaml" --yes
 }
 
+# For a deploy that takes a volume from a service that stays.
+hands_over() {
+	is_refused 6 'service app .*volume (data|more)' deploy -f "$work/next.yaml" --yes
+	succeeds deploy -f "$work/next.yaml" --yes --accept-hidden-data
+}
+
 log_of() { # log_of NAMESPACE VOLUME
 	echo "$(volumes_dir m1)/ployz.$1.$2/_data/log"
 }
@@ -43,19 +49,19 @@ has_turns() {
 machines_start 1
 
 service app data | manifest shop && deploys
-{ service app '' 'depends_on: [db]' && service db data; } | manifest shop && deploys
+{ service app '' 'depends_on: [db]' && service db data; } | manifest shop && hands_over
 said 'stop-first: service db becomes the only writer of volume data'
 has_turns shop data 2
 case_result 'a volume passes to a service on which its old writer depends' "$work/out"
 
 { service app more && service db data; } | manifest shop && deploys
-{ service app data && service db more; } | manifest shop && deploys
+{ service app data && service db more; } | manifest shop && hands_over
 has_turns shop data 3
 has_turns shop more 2
 case_result 'two services exchange their volumes' "$work/out"
 
 { service app '' && service db data | sed 's/while/hostname >>\/data\/log; exit 1; while/'; } | manifest shop
-! ctl deploy -f "$work/next.yaml" --yes >"$work/out" 2>&1 </dev/null || wrong 'the deploy succeeds'
+! ctl deploy -f "$work/next.yaml" --yes --accept-hidden-data >"$work/out" 2>&1 </dev/null || wrong 'the deploy succeeds'
 has_turns shop data 5
 case_result 'after a failed deploy, the old writer continues alone' "$work/out"
 
@@ -80,7 +86,7 @@ case_result 'the plan warns about pre_deploy' "$work/out"
 service app data | manifest late && deploys
 service app '' | manifest late
 touch "$PLOYZ_FAILPOINT/late.clean"
-start "$work/held.log" ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml" --yes
+start "$work/held.log" ployzctl --dir "$cluster_dir" deploy -f "$work/next.yaml" --yes --accept-hidden-data
 is_committed() {
 	ctl ps late | grep -q 'not committed' && ctl --json ns show late | grep -q '"revision":2'
 }

@@ -396,6 +396,11 @@ sub question {
 		[ [ qw(volume prune), $name ], $retake, $move ],
 		[ [ qw(ns rm), $name, '--volumes' ], $retake, $refresh, $move ],
 	);
+	if ($words->[1] eq 'prune') {
+		# A prune keeps the named snapshot and the standby, so it asks only about the copy that a move leaves.
+		$move->();
+		judge $space;
+	}
 	interrupt $space, 'question', {}, $words, sub {
 		my ($op) = @_;
 		# A move turns the live copy into one that a new prune would delete.
@@ -407,11 +412,12 @@ sub question {
 
 # --- deploys
 
-# The volume passes from one service to another, which exists already or is new.
+# The volume passes from one service to another, which exists already or is new. A service that stays without it needs consent.
 sub handover {
 	my $space = plain services => pick ['db'], [qw(db app)], [qw(app db)];
 	@$space{qw(services writers)} = (pick(['app'], [qw(db app)], [qw(app db)], [qw(app db)]), ['app']);
 	my @words = deploy_words $space;
+	push @words, '--accept-hidden-data' if any { $_ eq 'db' } @{ $space->{services} };
 	must $space, @words if chance(0.4) || !disturb($space, 'deploy', @words)->is_done;
 	judge $space;
 }
