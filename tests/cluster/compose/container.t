@@ -4,7 +4,7 @@
 # shellcheck disable=SC2016 # agentd and the containers' shells expand the variables
 . tests/cluster/commands/commands.sh
 
-deploy_app() { # deploy_app BASE64 COMMAND
+deploy_app() { # deploy_app BASE64 COMMAND [OPTION]
 	cat >"$work/app.yaml" <<END
 namespace: system
 volumes: {$engine: {owner: "12:12"}}
@@ -35,7 +35,7 @@ services:
       /www/sub/word: {secret: all, field: word}
       /www/var/data/inner: inner
 END
-	run ployzctl deploy -f "$work/app.yaml"
+	run ployzctl deploy -f "$work/app.yaml" ${3:+"$3"}
 }
 serve='[sh, -c, "echo hi; [ $0 = $WORD ] && echo >/tmp/up; exec sleep 999", "$(WORD)"]'
 describe='echo "$PWD [${NONE-unset}]"; id -G | grep -ow 44; [ $$ != 1 ] && grep -q init /proc/1/cmdline && echo init
@@ -58,13 +58,14 @@ revision=1
 for each in docker podman; do
 	use $each
 	service=system/$engine
-	deploy_app AP8A "$serve"
+	# The service of Podman takes the place of the other, with a new volume.
+	deploy_app AP8A "$serve" --accept-hidden-data
 	exits 0 'the command, pre_deploy and the probe are expanded'
 	like "$out$err" 'pre /new' 'pre_deploy has the options' || bail 'the other checks need the service'
 	run ployzctl exec "$service" -- sh -c "$describe"
 	is "$(echo "$out" | xargs)" "$files /www/var/data AAAA 2001:db8::1 six 1" 'so has the instance' || diag "$err"
 	run ployzctl run "$service" -- sh -c "$describe; echo \$0" '$(WORD)'
-	is "$(echo "$out" | xargs)" "$files AAAA 2001:db8::1 six 1 \$(WORD)" 'and run, whose words are literal' || diag "$err"
+	is "$(echo "$out" | xargs)" "$files /www/var/data AAAA 2001:db8::1 six 1 \$(WORD)" 'and run, whose words are literal' || diag "$err"
 	like "$(ployzctl logs "$service")" 'hi$' 'logs shows the output of a terminal'
 
 	inside "$machine" kill -KILL "$(cat "$lab/$machine/run/agentd.pid")"
