@@ -11,6 +11,7 @@
 #include "lib/crypto/challenge.h"
 #include "lib/crypto/signature.h"
 #include "lib/model/cluster/schedule.h"
+#include "lib/model/rules/protection.h"
 #include "lib/store/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror
@@ -269,6 +270,14 @@ static void on_schedule(const struct failure *failure, const struct stream_entry
 	if (scope_check(scopes, bus_call_subject(c->call), bus_call_request(c->call), &refusal) <
 	    0) {
 		conclude(c, NULL, &refusal);
+		return;
+	}
+	if (protection_includes(record)) {
+		_cleanup_free_ char *name =
+			xasprintf("schedule %s (run by %s)", c->schedule, c->operator_);
+
+		c->creator = xstrdup(c->operator_); /* so only the signer can lose its rights */
+		conclude(c, name, &refusal);
 		return;
 	}
 	c->creator = xstrdup(record->creator);

@@ -1,4 +1,5 @@
 /* Deals with the schedules of an operator or a namespace that has been removed. */
+#include "lib/model/rules/protection.h"
 #include "lib/store/timetable.h"
 #include "ployzctl/core/core.h"
 #include "ployzctl/core/screen.h"
@@ -38,15 +39,28 @@ static void retire(struct ployzctl *ctl, const char *name, const char *kind, con
 		      name, kind, owner, paused ? ", and is paused" : "", name, name);
 }
 
+/* The schedule needs no creator. It gets one for the daemons of the last release. */
+static void keep_protection(struct ployzctl *ctl, const struct timetable_row *row)
+{
+	change(ctl, row->name, SCHEDULE_ADD);
+	if (!timetable_is_paused(row))
+		terminal_line(stderr, "schedule %s continues, because it belongs to the cluster",
+			      row->name);
+}
+
 void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit)
 {
 	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
 	_cleanup_(strv_freep) char **names = read_names(ctl, &timetable);
 
 	for (char **name = names; name && *name && !ctl->ended; name++) {
-		if (!streq(timetable_schedule(map_get(&timetable.rows, *name))->creator, operator_))
+		const struct timetable_row *row = map_get(&timetable.rows, *name);
+
+		if (!streq(timetable_schedule(row)->creator, operator_))
 			continue;
-		if (inherit && change(ctl, *name, SCHEDULE_ADD))
+		if (protection_includes(timetable_schedule(row)))
+			keep_protection(ctl, row);
+		else if (inherit && change(ctl, *name, SCHEDULE_ADD))
 			screen_result(ctl, stderr,
 				      "schedule %s now runs with the scopes of operator %s", *name,
 				      ctl->context.operator_);

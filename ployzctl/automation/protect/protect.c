@@ -2,6 +2,7 @@
 #include "ployzctl/automation/protect/protect.h"
 
 #include "lib/model/recovery/offsite.h"
+#include "lib/model/rules/protection.h"
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
 
@@ -9,7 +10,6 @@
 #define RUN_LIMIT_USEC (6 * 3600000000ULL)
 /* meshd reports an outage after 2.5 s, so every witness has missed the machine for this long. */
 #define OUTAGE_USEC 5000000ULL
-#define HEAL_COMMAND "heal --unreachable-for 5s"
 
 struct protect_options {
 	bool off;
@@ -152,13 +152,13 @@ static int add_schedules(struct ployzctl *ctl, const struct schedule_choice *cho
 	int code = 0;
 
 	if (choice->adds_heal)
-		code = add_schedule(ctl, PROTECT_HEAL, HEAL_COMMAND, PROTECT_EVERY_USEC,
+		code = add_schedule(ctl, PROTECT_HEAL, PROTECT_HEAL_COMMAND, PROTECT_EVERY_USEC,
 				    OUTAGE_USEC);
 	if (!code && choice->removes_standby)
 		code = protect_remove_schedule(ctl, PROTECT_STANDBY);
 	if (code || !choice->standby_usec)
 		return code;
-	return add_schedule(ctl, PROTECT_STANDBY, "volume standby --all", choice->standby_usec, 0);
+	return add_schedule(ctl, PROTECT_STANDBY, PROTECT_STANDBY_COMMAND, choice->standby_usec, 0);
 }
 
 /* --- the backup and the alert, through their own verbs */

@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "lib/model/rules/copy-ranking.h"
+#include "lib/model/rules/protection.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/workload/pacing.h"
 
@@ -142,6 +143,9 @@ static void creator_problem(const struct status *status, const struct timetable_
 	_cleanup_(operator_record_freep) struct operator_record *scopes =
 		schedule_scopes(schedule->namespaces, schedule->cluster);
 
+	/* An older ployzctl pauses the protection when it removes the creator. */
+	if (protection_includes(schedule) && !timetable_is_paused(row))
+		return;
 	if (creator && !(operator_key(creator) && scope_covers(creator, scopes)))
 		problem_add(
 			problems, PROBLEM_SCHEDULE_ORPHANED, OBJECT_OF(row->name),

@@ -76,7 +76,7 @@ int verb_context_rm(struct ployzctl *ctl, const struct command *command);
 
 /* Validates the name of an operator. Returns 0, or an exit code after printing an error. */
 int operator_argument(const char *name);
-extern const struct verb_options options_operator_add;
+extern const struct verb_options options_operator_add, options_operator_rm;
 /* Adds or changes an operator, who gets a narrow key if the arguments or a pattern require one.
  * Returns like await_answer(). */
 int operator_submit(struct ployzctl *ctl, const struct operator_record *wanted, bool read_only,

@@ -1,6 +1,8 @@
 /* `ployzctl operator add`, `ls` and `rm`: manage operators and their scopes. */
 #include <unistd.h>
 
+#include "lib/model/cluster/schedule.h"
+#include "lib/model/recovery/offsite.h"
 #include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/context.h"
 
@@ -316,8 +318,51 @@ int verb_operator_ls(struct ployzctl *ctl, _unused_ const struct command *comman
 
 /* --- rm */
 
+struct rm_options {
+	bool keep_backups;
+};
+static const struct config_row rm_rows[] = {
+	{ "keep-backups", CONFIG_BOOL, offsetof(struct rm_options, keep_backups), nullptr, nullptr,
+	  "continue the off-site backups that this operator has set up, although it may have their "
+	  "keys",
+	  0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_operator_rm = { rm_rows, sizeof(struct rm_options), nullptr };
+
+/* Takes over the backups of the removed operator, with consent. In every other case,
+ * creators_removed() pauses them. The question follows the removal, so that it cannot delay that.
+ */
+static void offer_backups(struct ployzctl *ctl, const char *name, bool keep)
+{
+	const struct schedule_ref ref = { .name = OFFSITE_SCHEDULE, .action = SCHEDULE_ADD };
+	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE, OFFSITE_SCHEDULE, nullptr);
+	_cleanup_free_ char *question =
+		xasprintf("%s may have the keys of the off-site backups, and can then read later "
+			  "ones too. Continue the backups?",
+			  name);
+	_cleanup_(schedule_record_freep) struct schedule_record *schedule = nullptr;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *command = nullptr;
+	int code = 0;
+
+	await_entry(ctl, STREAM_INTENT, subject, 0, &schedule_record_schema, &schedule, &failure);
+	command = schedule ? strv_join(schedule->command, " ") : nullptr;
+	if (!streq(command, "offsite backup") || !streq(schedule->creator, name) ||
+	    schedule->paused)
+		return;
+	if (!keep && !(session_can_ask() && session_ask(false, question, "continue the backups",
+							"the backups pause", &code)))
+		return;
+	if (await_answer(ctl, SUBJECT_SCHEDULE_CHANGE, &ref, CHANGE_USEC, nullptr, &failure) < 0)
+		await_report(ctl, &failure);
+	else
+		terminal_line(stderr, "schedule " OFFSITE_SCHEDULE " continues");
+}
+
 int verb_operator_rm(struct ployzctl *ctl, const struct command *command)
 {
+	const struct rm_options *options = command->options;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *removed = NULL;
@@ -342,6 +387,7 @@ int verb_operator_rm(struct ployzctl *ctl, const struct command *command)
 	else
 		terminal_line(stdout, "operator %s removed", removed->name);
 	fflush(stdout);
+	offer_backups(ctl, removed->name, options->keep_backups);
 	creators_removed(ctl, removed->name, false);
 	logins_await_operator(ctl, &keyring, removed->name);
 	additions_report(ctl, &keyring, removed->name);

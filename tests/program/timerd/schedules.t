@@ -87,6 +87,45 @@ ctl schedule resume nightly >/dev/null
 run ctl schedule run nightly
 is "$code $(problems)" '0 ' 'another operator takes it over'
 
+echo '# the protection'
+founder() { # founder NAME: adds that operator, and the backups in its name.
+	ctl operator add "$1" --namespaces '*' --system --cluster --file "$work/$1.conf" >/dev/null
+	must ployzctl --context "$work/$1.conf" schedule add offsite --cron '0 3 29 2 *' -- offsite backup
+}
+founder ada
+must ployzctl --context "$work/ada.conf" protect --yes
+must ployzctl --context "$work/ada.conf" schedule add own --cron @yearly -- heal --unreachable-for 5s
+ctl operator add ada --read-only >/dev/null
+run env PLOYZ_SCHEDULE=protect-heal ployzctl --dir "$cluster_dir" restart pay
+exits 0 'the protection keeps its scopes when its creator loses them'
+like "$(ctl events pay)" 'schedule protect-heal \(run by ' '  and the log names no creator'
+unlike "$(ctl status 2>&1)" 'protect-[a-z]* cannot' '  which is no problem'
+run env PLOYZ_SCHEDULE=own ployzctl --dir "$cluster_dir" restart pay
+exits 6 '  another schedule with its command does not'
+run env PLOYZ_SCHEDULE=protect-heal ployzctl --context "$work/ada.conf" restart pay
+exits 6 '  and a key gains nothing by naming it'
+run ctl operator rm ada
+is "$code $(paused protect-heal) $(paused protect-standby) $(paused own) $(paused offsite)" '0 false false true true' \
+	'healing and standbys outlast their creator; without consent, the backups pause like other schedules'
+must ctl schedule run protect-heal
+must ctl schedule rm own
+like "$(ctl status 2>&1)" 'schedule resume offsite' '  which is a problem'
+must ctl schedule resume offsite
+is "$(paused offsite) $(problems)" 'false ' '  whose step works'
+for answer in y:false n:true; do
+	must ctl schedule rm offsite
+	founder "cy-${answer%:*}"
+	echo "${answer%:*}" | script -qec "ployzctl --dir $cluster_dir operator rm cy-${answer%:*}" /dev/null >"$work/typed" 2>&1
+	is "$? $(grep -c 'Continue the backups' "$work/typed") $(paused offsite)" "0 1 ${answer#*:}" \
+		"a terminal is asked, and answers ${answer%:*}"
+done
+must ctl schedule rm offsite
+founder dan
+run ctl operator rm dan --keep-backups
+is "$code $(paused offsite) $(problems)" '0 false ' '--keep-backups gives the consent'
+must ctl schedule rm offsite
+must ctl protect --off --yes
+
 ctl schedule add slow --cron @yearly --timeout 1s -- restart shop >/dev/null
 kill -STOP "$(pid_of leased)"
 run ctl schedule run slow
