@@ -1,14 +1,18 @@
 /* Hashes the arguments of builds. Every operator may read a manifest, and an argument may be a
  * password, so the hash is slow. */
+#include "lib/model/rules/build-values.h"
 #include "ployzctl/app/images/images.h"
 #include "ployzctl/app/project/build-args.h"
 
+#include <fnmatch.h>
 #include <sodium.h>
 
 /* Changing one of these changes the hashes. */
 #define HASH_PASSES 2
 #define HASH_MEMORY_BYTES ((size_t)32 << 20)
 #define HASH_KEPT_BYTES 4
+
+static constexpr size_t COMMIT_DIGITS_MIN = 7;
 
 /* Returns NULL if the build has neither arguments nor a target. */
 static char *describe(const struct node *build)
@@ -56,6 +60,56 @@ char *build_args_suffix(const char *sources, const char *tag)
 	_cleanup_free_ char *hash = sources ? hash_slowly(sources, tag) : NULL;
 
 	return hash ? xasprintf("--%s", hash) : xstrdup("");
+}
+
+/* A key can be hexadecimal too, so the name must also fit. */
+static bool is_commit(const struct node *setting)
+{
+	static const char *const names[] = { "*COMMIT*",  "*SHA",  "*SHA1",    "*REVISION", "*_REV",
+					     "*GIT_HASH", "*_REF", "*VERSION", "*RELEASE" };
+	const size_t length = strlen(setting->text);
+
+	if (length < COMMIT_DIGITS_MIN || strspn(setting->text, "0123456789abcdef") < length)
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (fnmatch(names[i], setting->key, FNM_CASEFOLD) == 0)
+			return true;
+	return false;
+}
+
+/* Every namespace reads the main file. Any other file may be for one of them. */
+static bool is_in_main_file(const struct node *setting)
+{
+	static char *const names[] = { "compose.yaml", "compose.yml", "docker-compose.yaml",
+				       "docker-compose.yml", nullptr };
+	const char *slash = strrchr(setting->file, '/');
+
+	return !setting->written && strv_contains(names, slash ? slash + 1 : setting->file);
+}
+
+static void add_value(json_t *values, const char *name, const struct node *setting)
+{
+	if (node_text(setting) && !is_in_main_file(setting) && !is_commit(setting))
+		json_object_set_new(values, name, json_utf8(setting->text));
+}
+
+/* The salt is constant, because `promote` compares the hashes of two images. */
+char *build_args_mark(const struct node *build)
+{
+	_cleanup_json_ json_t *values = json_object();
+	_cleanup_(secret_text_freep) char *text = nullptr;
+	_cleanup_free_ char *hash = nullptr;
+
+	if (!node_item(node_get(build, "args"), 0) && !compose_text(build, "target"))
+		return xstrdup("");
+	NODE_EACH (arg, node_get(build, "args"))
+		add_value(values, arg->key, arg);
+	add_value(values, "=target", node_get(build, "target"));
+	if (!json_object_size(values))
+		return xstrdup(BUILD_VALUES_MARK BUILD_VALUES_NONE);
+	text = json_sorted(values);
+	hash = hash_slowly(text, BUILD_VALUES_MARK);
+	return xasprintf(BUILD_VALUES_MARK "%s", hash);
 }
 
 bool build_args_match(const struct node *build, const char *sources, const char *image)

@@ -13,6 +13,9 @@ bool build_args_changed(const struct node *build, const char *image);
 /* Returns the end of SERVICE for an image with this tag, given the result of build_context_hash().
  * The caller frees it. */
 char *build_args_suffix(const char *sources, const char *tag);
+/* Returns what follows that: the mark of lib/model/rules/build-values.h, or "" if the build has
+ * neither arguments nor a target. The caller frees it. */
+char *build_args_mark(const struct node *build);
 /* Whether the image was built from these sources, with the arguments and the target of `build`. */
 bool build_args_match(const struct node *build, const char *sources, const char *image);
 

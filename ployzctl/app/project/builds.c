@@ -227,8 +227,9 @@ static int name_draft(const struct building *b, const struct node *build, const 
 		_cleanup_free_ char *tag = xasprintf("%.*s", IMAGE_BUILT_DIGITS,
 						     strchr(id, ':') ? strchr(id, ':') + 1 : id);
 		_cleanup_free_ char *suffix = build_args_suffix(sources, tag);
-		_cleanup_free_ char *plain =
-			xasprintf("%.*s%s:%s", (int)strcspn(draft, ":"), draft, suffix, tag);
+		_cleanup_free_ char *mark = build_args_mark(build);
+		_cleanup_free_ char *plain = xasprintf("%.*s%s%s:%s", (int)strcspn(draft, ":"),
+						       draft, suffix, mark, tag);
 		_cleanup_free_ char *hashed = build_args_name(build, plain);
 
 		name = compose_print(&b->project->compose, "%s", hashed);

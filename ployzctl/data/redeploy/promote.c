@@ -1,4 +1,5 @@
 /* `ployzctl promote`: deploys the images of a branch with the manifest of its source. */
+#include "lib/model/rules/build-values.h"
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
@@ -27,6 +28,32 @@ static void print_unpromoted(const struct manifest *source, const struct manifes
 		if (!manifest_service(source, branch->services[i].name))
 			terminal_line(stderr, "service %s is not promoted: only the branch has it",
 				      branch->services[i].name);
+}
+
+/* A build argument, such as the address of an API, stays in the image. */
+static int check_builds(const struct manifest *source, const struct manifest *branch,
+			const char *what)
+{
+	_cleanup_free_ char *hint = xasprintf(
+		"to build it again, run `ployzctl deploy --namespace %s` in the tested checkout",
+		source->ns);
+
+	for (size_t i = 0; i < source->n_services; i++) {
+		const struct service *ours = &source->services[i];
+		const struct service *theirs = manifest_service(branch, ours->name);
+		const enum build_values values =
+			theirs ? build_values_compare(theirs->image, ours->image)
+			       : BUILD_VALUES_FIT;
+
+		if (values != BUILD_VALUES_FIT)
+			return session_refuse(FAILURE_REFUSED, hint,
+					      "cannot %s: the image of service %s %s other build "
+					      "arguments than in %s",
+					      what, ours->name,
+					      values == BUILD_VALUES_DIFFER ? "has" : "may have",
+					      source->ns);
+	}
+	return 0;
 }
 
 /* *first is the deploy of the branch that the first attempt has found; the caller frees it. */
@@ -60,7 +87,8 @@ static int promote(struct ployzctl *ctl, const struct command *command, struct w
 	if (!*first)
 		*first = xstrdup(at->head->deploy);
 	code = filling_release(ctl, at->head, what, &branch)
-		       ?: filling_redeploy(&filling, &inventory, source, what);
+		       ?: filling_redeploy(&filling, &inventory, source, what)
+		       ?: check_builds(filling.release->manifest, branch->manifest, what);
 	if (code)
 		return code;
 	print_unpromoted(filling.release->manifest, branch->manifest);

@@ -99,7 +99,7 @@ case_result 'a plan sees a changed argument until it is deployed'
 sed -i 's/^  web:/  api:/' "$app/compose.yaml"
 should here on m2 deploy
 should ctl ns manifest shop
-once 'image.*localhost/ployz/shop/web_[0-9a-f]+:'
+once 'image.*localhost/ployz/shop/web--args[0-9a-f]+_[0-9a-f]+:'
 case_result 'a service keeps the name of an unchanged image'
 
 project far m3

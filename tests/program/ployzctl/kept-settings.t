@@ -1,6 +1,7 @@
 #!/bin/sh
 # test: gate, 31 s
-# The arguments of builds and the variables of branches in later deploys, with the real daemons and the fake engine.
+# The arguments of builds, the passwords of routes and the variables of branches in later deploys, with the real daemons and
+# the fake engine.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -47,7 +48,7 @@ project 'V: a' 1
 says 'without a hash, a plan cannot know' '0 .*a plan does not build' plan
 says 'nothing restarts to record one' '0 .*nothing to change' deploy
 project 'V: a' 2
-says 'a new image has one in its name' '0 .*app/web_[0-9a-f]{8}:' deploy
+says 'a new image has one in its name' '0 .*app/web--args0_[0-9a-f]{8}:' deploy
 is "$(ployzctl --json ns show app | grep -c '"ship"')" 0 'which needs no feature'
 project 'V: b' 3
 says 'a plan sees another argument' '1 .*not-yet-built.*has other arguments' plan
@@ -60,6 +61,23 @@ says 'the hash has come with the image' '0 .*a plan does not build' plan
 project 'V: b, UNUSED: c' 3
 says 'an argument without an effect restarts nothing' '0 .*nothing to change' deploy --namespace next
 says 'and is then no change in a plan' '0 ' plan --namespace next
+
+# --- promote
+
+echo 'URL=production' >.env
+echo 'URL=staging' >../staging.env
+project 'URL: "${URL}", GIT_SHA: "${GIT_SHA}"' 4
+must env GIT_SHA=1234567 ployzctl deploy
+project 'URL: "${URL}", GIT_SHA: "${GIT_SHA}", V: c' 5
+must env GIT_SHA=89abcde ployzctl deploy --namespace next
+says 'another commit and another written argument are promoted' '0 ' promote next app
+project 'URL: "${URL}"' 6
+must ployzctl deploy --namespace next --env-file ../staging.env
+says "the branch's value is not" '6 .*service web has other build arguments than in app; .*`ployzctl deploy --namespace app`' \
+	promote next app
+is "$(ployzctl ns history app | grep -c promote)" 2 '  and nothing is deployed'
+project 'URL: "${URL}"' 7
+says '  the printed deploy builds it again' '0 .*building service web' deploy --namespace app
 
 # --- variables
 
