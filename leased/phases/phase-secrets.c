@@ -2,6 +2,8 @@
  * manifest does not specify one. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/gateway/passwords.h"
+
 #define SECRETS_AHEAD_MAX 32 /* the answers share one link, and each has a time limit */
 
 /* Returns the name of the first secret that has not been read yet, or NULL. */
@@ -74,6 +76,9 @@ static enum phase_result take(struct rollout *r)
 
 enum phase_result phase_secrets_start(struct rollout *r)
 {
+	/* A client that sends a manifest has chosen the passwords, and has given them to certd. */
+	if (r->manifest && operation_has(r->request->verb, TRAIT_GOES_BACK))
+		passwords_unpin(r->manifest, r->request->verb, nullptr);
 	phase_secrets_ahead(r);
 	return read_next(r);
 }

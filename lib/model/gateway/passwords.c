@@ -1,8 +1,11 @@
-/* Reads the secret of a route's `auth`, and makes the digests that a gateway compares (pure). */
+/* Chooses and reads the secret of a route's `auth`, and makes the digests that a gateway compares
+ * (pure). */
 #include "lib/model/gateway/passwords.h"
 
 #include "lib/base/str.h"
 #include "lib/crypto/secret.h"
+#include "lib/model/cluster/secret.h"
+#include "lib/model/namespace/operations.h"
 
 #define USERS_MAX 200
 #define BOM "\xef\xbb\xbf"
@@ -86,4 +89,20 @@ int passwords_read(const char *text, size_t size, const char *salt, char ***ret,
 		return failure_set(failure, FAILURE_INVALID, NEXT_FORM, "it has no user");
 	*ret = steal(digests);
 	return 0;
+}
+
+/* Operations without new code repeat the committed manifest, which has the passwords of the last
+ * deploy. In a deploy, the version of a generated secret is the one with the project's value. */
+void passwords_unpin(struct manifest *manifest, const char *verb, char *const *supplied)
+{
+	for (size_t i = 0; operation_has(verb, TRAIT_NEW_CODE) && i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_routes; j++) {
+			const struct http_route *http = manifest->services[i].routes[j].http;
+			struct setting *auth = http ? http->options.auth : nullptr;
+
+			if (auth && !strv_contains(supplied, auth->secret) &&
+			    (operation_has(verb, TRAIT_GOES_BACK) ||
+			     !secret_is_generated(auth->secret)))
+				auth->version = 0;
+		}
 }

@@ -11,4 +11,9 @@
 int passwords_read(const char *text, size_t size, const char *salt, char ***ret,
 		   struct failure *failure);
 
+struct manifest;
+/* Removes the version from each `auth` if the operation must use the newest passwords, so that
+ * secret_choose() selects those. Leaves the secrets in `supplied`, which may not be stored yet. */
+void passwords_unpin(struct manifest *manifest, const char *verb, char *const *supplied);
+
 #endif

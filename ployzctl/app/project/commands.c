@@ -1,5 +1,6 @@
 /* `ployzctl plan`, `deploy` and `convert`. */
 #include "lib/bus/scope-images.h"
+#include "lib/model/gateway/passwords.h"
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/app/project/project.h"
 #include "ployzctl/app/project/watch.h"
@@ -135,6 +136,7 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	int code = 0;
 
 	builds_assume(project, explain);
+	passwords_unpin(project->manifest, VERB_DEPLOY, project->values.supplied);
 	if (secrets_prepare(ctl, project->manifest, project->values.supplied, false, &failure) <
 		    0 ||
 	    plan_request(ctl, &request, ret, &failure) < 0)

@@ -2,6 +2,7 @@
 #include "lib/model/rules/room.h"
 #include "ployzctl/client/deploy/deploy.h"
 
+#include "lib/model/gateway/passwords.h"
 #include "lib/model/gateway/tls.h"
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/deploy/brief.h"
@@ -65,6 +66,22 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 				      operation_of(task->verb)->action, plan->ns, first);
 }
 
+static int choose_secrets(const struct deploy_task *task, struct failure *failure)
+{
+	_cleanup_free_ char *before = task->to ? manifest_hash(task->manifest) : nullptr;
+	_cleanup_free_ char *after = nullptr;
+	int r = 0;
+
+	passwords_unpin(task->manifest, task->verb, task->supplied);
+	r = secrets_prepare(task->ctl, task->manifest, task->supplied, !task->ctl->options.dry_run,
+			    failure);
+	after = before && r == 0 ? manifest_hash(task->manifest) : nullptr;
+	if (after && !streq(before, after))
+		terminal_line(stderr, "routes use the newest passwords, not those of revision %lld",
+			      (long long)task->to);
+	return r;
+}
+
 int deploy_task_plan(struct deploy_task *task)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -84,8 +101,7 @@ int deploy_task_plan(struct deploy_task *task)
 		request.digests = *task->digests;
 	if (task->references)
 		request.references = *task->references;
-	if (!task->lineage && secrets_prepare(ctl, task->manifest, task->supplied,
-					      !ctl->options.dry_run, &failure) < 0)
+	if (!task->lineage && choose_secrets(task, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (plan_request(ctl, &request, &task->plan, &failure) < 0)
 		return await_report(ctl, &failure);

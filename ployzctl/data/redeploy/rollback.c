@@ -145,7 +145,8 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	code = deploy_task_run(&task);
 	if (task.committed && values.is_changed)
 		record_store(&values.values);
-	if ((!code || task.committed) && !ctl->ended && !options->current && !values.is_changed)
+	if ((!code || task.committed) && !ctl->ended && !options->current && !values.is_changed &&
+	    task.plan->changes)
 		note_scale(ctl, &revisions.list, revision);
 	return code;
 }

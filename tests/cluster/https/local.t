@@ -80,9 +80,9 @@ deploys own
 run ctl rollback own --yes
 touch "$work/changed"
 wait $client_pid
-is "$(sort -u "$work/statuses") $(fetch m3 admin.test -u cy:new)" '200 401' \
-	'a change of the passwords fails no request, and only the committed version counts'
-like "$out$err" 'route admin.test/ returns to the passwords in version 1 of secret users' 'a rollback names older passwords'
+is "$(sort -u "$work/statuses") $(fetch m3 admin.test -u cy:new)" '200 200' 'a change of the passwords fails no request'
+is "$(fetch m3 admin.test -u "$(printf 'bob:p\303\244ss:word')")" 401 'a removed user stays removed after a rollback'
+like "$out$err" 'routes use the newest passwords' '  which reports that'
 sed 's/\[own.test\], tls: {secret: pem}/[own.test, admin.test], path: \/api/' "$work/own.yaml" >"$work/open.yaml"
 is "$(ctl plan -f "$work/open.yaml" 2>&1 | grep -o 'route [^ ]* does not inherit the .auth.')" \
 	'route admin.test/api does not inherit the `auth`' 'a plan names an open route below a protected one'

@@ -79,6 +79,33 @@ is "$(ployzctl ns history app | grep -c promote)" 2 '  and nothing is deployed'
 project 'URL: "${URL}"' 7
 says '  the printed deploy builds it again' '0 .*building service web' deploy --namespace app
 
+# --- passwords
+
+printf '{namespace: site, services: {web: {image: "web:1", ready: {running: 100ms}, ports: {http: {port: 80}}, %s}}}\n' \
+	'routes: [{http: {port: http, hosts: [site.test], auth: {secret: users}}}]' >site.yaml
+passwords_are() { # passwords_are VERSION NAME
+	is "$(ployzctl --json ns show site | jq '.routes[0].options.auth.version')" "$1" "$2"
+}
+printf 'ann:one\nbob:two\n' >users
+must ployzctl secret set site/users -f users
+must ployzctl deploy -f site.yaml
+echo ann:one >users
+must ployzctl secret set site/users -f users
+must ployzctl restart site
+passwords_are 1 'new passwords wait for a deploy'
+must ployzctl deploy -f site.yaml
+says 'a rollback of only the passwords changes nothing' '0 .*newest passwords.*nothing to change' rollback site
+unlike "$err" 'scale' '  and is not taken for a scale'
+sed -i 's/web:1/web:2/; s/secret: users/&, version: 1/' site.yaml
+must ployzctl deploy -f site.yaml
+passwords_are 2 'a manifest does not bring a removed user back'
+says '  and its plan has no change' '0 ' plan -f site.yaml
+must ployzctl rollback site --to 1
+passwords_are 2 'nor does a rollback'
+must ployzctl ns rm site --yes
+must ployzctl rollback site --to 1
+passwords_are 2 '  also from a revision without the route'
+
 # --- variables
 
 manifest() { # manifest NAMESPACE SERVICE
