@@ -26,12 +26,25 @@ static void settle(struct placing *placing, struct plan_slot *row)
 		steal(why);
 }
 
-/* Whether the replacement gets data from a VOLUME of the image. `seen` may be NULL. */
-static bool inherits(const struct service *service, const struct instance *seen)
+/* Only the deploy of a changed service can be refused for that loss. A restart, a `scale`, a
+ * rollback and a restore therefore keep the data. */
+static bool gives_up_image_data(const struct placing *placing)
 {
-	for (size_t i = 0;
-	     seen && service->update != UPDATE_START_FIRST && i < seen->image_data.count; i++)
-		if (!service_mounts_path(service, seen->image_data.items[i].key))
+	const struct plan_input *input = placing->planning->input;
+	_cleanup_free_ char *changed = nullptr;
+
+	if (placing->service->update != UPDATE_START_FIRST || input->n_fills ||
+	    (input->digests && input->digests->count))
+		return false;
+	changed = diff_container(placing, false);
+	return changed;
+}
+
+/* Whether the replacement gets data from a VOLUME of the image. `seen` may be NULL. */
+static bool inherits(const struct placing *placing, const struct instance *seen)
+{
+	for (size_t i = 0; seen && !gives_up_image_data(placing) && i < seen->image_data.count; i++)
+		if (!service_mounts_path(placing->service, seen->image_data.items[i].key))
 			return true;
 	return false;
 }
@@ -67,7 +80,7 @@ static void apply_overlap(const struct placing *placing, struct plan_slot *row,
 /* `seen` is the old instance if it is on the row's machine, and otherwise NULL. */
 static void set_update(struct placing *placing, struct plan_slot *row, const struct instance *seen)
 {
-	if (placing->update != UPDATE_STOP_FIRST && inherits(placing->service, seen)) {
+	if (placing->update != UPDATE_STOP_FIRST && inherits(placing, seen)) {
 		row->update = UPDATE_STOP_FIRST;
 		row->why_update = xstrdup("it inherits the data in its image's VOLUME");
 		return;
@@ -97,7 +110,7 @@ struct plan_slot *slots_replace_here(struct placing *placing, struct host *host,
 				     const struct slot *slot, const struct instance *seen,
 				     const char *why)
 {
-	bool stops = placing->update == UPDATE_STOP_FIRST || inherits(placing->service, seen);
+	bool stops = placing->update == UPDATE_STOP_FIRST || inherits(placing, seen);
 	bool frees = seen && instance_runs(seen) && stops && placing->before;
 	struct plan_slot *row;
 

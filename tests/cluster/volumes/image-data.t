@@ -98,6 +98,10 @@ replacements() { # replacements MACHINE OTHER
 	case_result "$1: start-first gives it up only with the option" "$work/out"
 
 	writes shop three
+	succeeds restart shop/db
+	has_rows shop three
+	case_result "$1: a restart keeps it despite start-first" "$work/out"
+
 	is_refused 6 "has data in its image's VOLUME /srv/db/rows" migrate shop/db --to "$2" --yes
 	outcome=hides_data
 	deploys shop "$2"

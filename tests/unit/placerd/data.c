@@ -32,6 +32,10 @@
 #define TO_M2 "{'service':'db','to':'m2'}"
 #define DRAINING "m1 life=draining; m2"
 #define GLOBAL_DB ONE("db", ",'replicas':'global'")
+#define OVERLAPS(more) ONE("db", ",'update':'start-first'" more)
+#define GLOBAL(more) ONE("db", ",'replicas':'global'" more)
+#define GLOBAL_DATA(more) DATA("db", ",'replicas':'global'" more, "shared")
+#define BOTH RUNS " db.1@m2=ready"
 #define AT_D ",'mounts':[{'volume':'data','target':'/d'}]"
 #define SHARING SHOP(SERVICE("db", AT_D) "," SERVICE("web", AT_D), "'data':{'mode':'colocated'}")
 #define WRITTEN "service db has data in its image's VOLUME /v, which does not move with it"
@@ -166,8 +170,17 @@ static const struct row rows[] = {
 	{ ROW("its data is inherited", "m1", ONE("db", ""), RUNS, "{'restart':['db']}",
 	      "replace db.0 m1 stop-first\nneeds m1"),
 	  .edit = write_data },
-	{ ROW("start-first gives it up", "m1", ONE("db", ",'update':'start-first'"), RUNS,
-	      "{'restart':['db']}",
+	{ ROW("a restart keeps it despite start-first", "m1", OVERLAPS(""), RUNS,
+	      "{'restart':['db']}", "replace db.0 m1 stop-first\nneeds m1"),
+	  .edit = write_data },
+	{ ROW("so does a rollback", "m1; pin db=id-db:1", OVERLAPS(""), RUNS,
+	      OVERLAPS(",'command':['x']"), "replace db.0 m1 stop-first\nneeds m1"),
+	  .edit = write_data },
+	{ ROW("and the repair of an unchanged service", "m1", OVERLAPS(""), "db.0@m1=failed",
+	      OVERLAPS(""), "replace db.0 m1 stop-first\nneeds m1"),
+	  .edit = write_data },
+	{ ROW("the deploy of a change gives it up", "m1", OVERLAPS(""), RUNS,
+	      OVERLAPS(",'command':['x']"),
 	      "replace db.0 m1\nwarning: service db, slot 0, loses the data in its image's VOLUME "
 	      "/v, because "
 	      "the manifest specifies `update: start-first`; omit that to keep the data, or "
