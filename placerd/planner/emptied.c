@@ -347,12 +347,19 @@ static const char *shared_left(const struct placing *placing, const char *machin
 	return nullptr;
 }
 
+/* Whether the slot is removed from a machine that the service's new `placement` excludes. */
+static bool is_displaced(const struct placing *placing, const struct plan_slot *row)
+{
+	return row->action == SLOT_REMOVE && placing->service->replicas &&
+	       !filter_placement_holds(placing, &(struct slot){ .machine = row->machine });
+}
+
 static void check_move(const struct placing *placing, const struct plan_slot *row)
 {
-	const struct slot slot = { .machine = row->from, .instance = row->old };
+	const struct slot slot = { .machine = row->from ?: row->machine, .instance = row->old };
 	const char *path = placing->before ? outside_host_path(placing->before) : nullptr;
 	_cleanup_free_ char *written = held_written(placing, &slot, nullptr), *data = nullptr;
-	const char *name = written ? "VOLUME" : shared_left(placing, row->from);
+	const char *name = written ? "VOLUME" : shared_left(placing, slot.machine);
 
 	if (path && !service_binds(placing->service, path))
 		path = nullptr;
@@ -368,9 +375,9 @@ static void check_move(const struct placing *placing, const struct plan_slot *ro
 			warning_new(WARNING_MOUNT_LOST, OBJECT_OF(row->service, path ?: name),
 				    next_step_new("to keep using that data, let its `placement` "
 						  "permit machine %s",
-						  row->from),
+						  slot.machine),
 				    "service %s leaves machine %s without the data %s",
-				    row->service, row->from, data));
+				    row->service, slot.machine, data));
 }
 
 void emptied_warn(struct planning *planning)
@@ -393,7 +400,7 @@ void emptied_warn(struct planning *planning)
 		const struct plan_slot *row = &planning->plan->slots[i];
 		const struct placing *placing = plan_placing(planning, row->service);
 
-		if (row->from && !is_pinned(placing))
+		if (placing && (row->from || is_displaced(placing, row)) && !is_pinned(placing))
 			check_move(placing, row);
 	}
 }
