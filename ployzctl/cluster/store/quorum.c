@@ -113,7 +113,10 @@ static int show_upgrade(const struct ployzctl *ctl, const struct quorum_plan *pl
 		upgrade_table(stdout, plan);
 	if (upgrade_path_check_cluster(plan, &failure) < 0)
 		return session_report(&failure);
-	if (!ctl->options.json)
+	if (!ctl->options.json && ctl->context.logs)
+		terminal_line(stdout, "a development cluster has no packages; to upgrade it, stop "
+				      "`ployzctl dev`, and start that of the new version");
+	else if (!ctl->options.json)
 		terminal_line(stdout, "upgrade one machine at a time, in this order; use `ployzctl "
 				      "upgrade run` to do so automatically");
 	return report_problem(ctl, plan, "fix this before the upgrade");
