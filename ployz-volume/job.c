@@ -13,7 +13,7 @@
 
 #include "lib/base/owners.h"
 #include "lib/daemon/disk.h"
-#include "ployz-volume/ployz-volume.h"
+#include "ployz-volume/view.h"
 
 #define REQUEST_MS 10000 /* time limit for the arrival of the job */
 #define PROGRESS_MS 200
@@ -29,6 +29,7 @@ struct job {
 	uint64_t begun_usec;
 	uint32_t segments;     /* received on the stream */
 	uint64_t segment_usec; /* when `segments` last changed */
+	char **changed;	       /* the result of a JOB_VIEW */
 };
 
 static int receive_job(struct job *job, uid_t user, struct failure *failure)
@@ -161,7 +162,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.digest = done && report->digest[0] ? report->digest : NULL,
 		.contents = done && report->contents[0] ? report->contents : NULL,
 		.suspect = suspect,
-		.mounts = mounts,
+		.mounts = mounts ?: job->changed,
 		.read_ms = done ? report->read_ms : 0,
 		.reflink = done && report->reflink,
 		.in_memory = state == VOLUME_STEP_FAILED && report->in_memory,
@@ -296,6 +297,8 @@ static int dispatch(struct job *job, struct failure *failure)
 		return signal_run(order, failure);
 	if (order && order->kind == JOB_SOCKETS)
 		return process_list_sockets(order, job->work.stream, failure);
+	if (order && order->kind == JOB_VIEW)
+		return process_view(order, &job->changed, failure);
 	if (order && order->kind == JOB_OWNERS)
 		return set_owners(&job->work, failure);
 	return supervise(job, failure);

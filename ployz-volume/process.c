@@ -1,5 +1,5 @@
 /* Reads from /proc about the processes of containers, which agentd cannot see. */
-#include "ployz-volume/ployz-volume.h"
+#include "ployz-volume/view.h"
 
 #include <fcntl.h>
 
@@ -57,4 +57,29 @@ int process_list_sockets(const struct volume_job *job, int out, struct failure *
 			r = copy_table(words[0], tables[i], out);
 	}
 	return r < 0 ? fail_errno(failure, -r, "list the sockets of a container") : 0;
+}
+
+/* The unit lacks CAP_SYS_PTRACE, which /proc/PID/root needs. */
+int process_view(const struct volume_job *job, char ***ret, struct failure *failure)
+{
+	static constexpr size_t MOUNTS_MAX_BYTES = 16 << 20;
+	_cleanup_free_ char *path = xasprintf("/proc/%d/mountinfo", (int)job->pid);
+	_cleanup_free_ char *container = nullptr, *host = nullptr;
+	_cleanup_(pairs_free) struct pairs mounts = {};
+	int r = file_read(path, MOUNTS_MAX_BYTES, &container, nullptr);
+
+	if (r == 0 && !(job->name && process_is_in_container((pid_t)job->pid, job->name)))
+		r = -ESRCH;
+	if (r == 0)
+		r = file_read("/proc/self/mountinfo", MOUNTS_MAX_BYTES, &host, nullptr);
+	if (r < 0)
+		return fail_errno(failure, -r, "read the mounts of its process %d", (int)job->pid);
+	for (size_t i = 0; i < job->mounts.count; i++) {
+		const struct pair *mount = &job->mounts.items[i];
+		_cleanup_free_ char *real = realpath(mount->value, nullptr);
+
+		pairs_add(&mounts, mount->key, real ?: mount->value);
+	}
+	*ret = view_changed(container, host, &mounts);
+	return 0;
 }

@@ -115,3 +115,31 @@ void labels_add_container(struct takeover *found, const struct pairs *devices, c
 			strv_push(&original->read_only, xstrdup(target));
 	}
 }
+
+struct volume_job *labels_view(const struct pairs *devices, const json_t *json)
+{
+	const json_t *mounts = json_object_get(json, "Mounts"), *mount = nullptr;
+	const json_int_t pid =
+		json_integer_value(json_object_get(json_object_get(json, "State"), "Pid"));
+	struct volume_job *job = nullptr;
+	const char *target = nullptr;
+	size_t i = 0;
+
+	if (!pid || !json_array_size(mounts))
+		return nullptr;
+	job = codec_new(&volume_job_schema);
+	job->kind = JOB_VIEW;
+	job->pid = pid;
+	job->name = xstrdup(text_at(json, "Id"));
+	json_array_foreach (mounts, i, mount) {
+		const char *device = pairs_get(devices, text_at(mount, "Name") ?: "");
+
+		pairs_add(&job->mounts, text_at(mount, "Destination") ?: "",
+			  device ?: text_at(mount, "Source") ?: "");
+	}
+	json_object_foreach (json_object_get(json_object_get(json, "HostConfig"), "Tmpfs"), target,
+			     mount)
+		if (!pairs_get(&job->mounts, target))
+			pairs_add(&job->mounts, target, "");
+	return job;
+}

@@ -10,8 +10,9 @@ struct project_search {
 	struct bus_call *call;
 	const struct project_ref *asked; /* owned by `call` */
 	struct engine_request *request;
+	struct job *view;
 	json_t *listed;	      /* the containers, whose ports only this form has */
-	json_t *inspected;    /* the container whose image is being inspected */
+	json_t *inspected;    /* the container that was added last */
 	struct pairs devices; /* engine volume → the directory that it binds */
 	size_t next;
 	struct takeover found;
@@ -21,6 +22,7 @@ static void search_free(struct project_search *search)
 {
 	LIST_REMOVE(search, link);
 	engine_cancel(search->request);
+	job_cancel(search->view);
 	json_decref(search->listed);
 	json_decref(search->inspected);
 	pairs_free(&search->devices);
@@ -81,25 +83,49 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 	inspect_next(search);
 }
 
+static void inspect_image(struct project_search *search)
+{
+	_cleanup_free_ char *path = NULL;
+
+	if (!last_successor(search)) {
+		inspect_next(search);
+		return;
+	}
+	path = xasprintf("/images/%s/json",
+			 search->found.containers[search->found.n_containers - 1].digest);
+	engine_ask(search->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_image, search,
+		   &search->request);
+}
+
+static void on_viewed(const struct volume_step *step, void *userdata)
+{
+	struct project_search *search = userdata;
+	struct original *original = &search->found.containers[search->found.n_containers - 1];
+
+	search->view = nullptr;
+	original->changed = strv_copy(step->mounts);
+	original->view_error = xstrdup(step->reason);
+	inspect_image(search);
+}
+
+/* agentd cannot see the processes of containers, so the helper compares their mounts. */
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct project_search *search = userdata;
-	_cleanup_free_ char *path = NULL;
+	_cleanup_(volume_job_freep) struct volume_job *view = nullptr;
 
 	if (!take_answer(search, answer))
 		return;
 	labels_add_container(&search->found, &search->devices, answer->json,
 			     json_array_get(search->listed, search->next++));
-	if (!last_successor(search)) {
-		inspect_next(search);
-		return;
-	}
 	json_decref(search->inspected);
 	search->inspected = json_deep_copy(answer->json);
-	path = xasprintf("/images/%s/json",
-			 search->found.containers[search->found.n_containers - 1].digest);
-	engine_ask(search->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_image, search,
-		   &search->request);
+	if (!search->asked->check)
+		view = labels_view(&search->devices, answer->json);
+	if (view)
+		search->view = job_start(search->agentd, view, -1, on_viewed, search);
+	else
+		inspect_image(search);
 }
 
 static void inspect_next(struct project_search *search)

@@ -33,6 +33,9 @@ void labels_add_volume(struct takeover *found, struct pairs *devices, const json
 /* Adds a container, from its inspection and from its item in the list. */
 void labels_add_container(struct takeover *found, const struct pairs *devices, const json_t *json,
 			  const json_t *item);
+/* Returns the JOB_VIEW for a container's inspection, which the caller frees, or NULL if it has no
+ * process or no mounts. */
+struct volume_job *labels_view(const struct pairs *devices, const json_t *json);
 
 /* --- findings.c (pure decision) */
 

@@ -156,7 +156,7 @@ struct job *job_start(struct agentd *agentd, const struct volume_job *order, int
 		timer_arm(job->limit, 0);
 	else if (order->kind == JOB_CHECK || order->kind == JOB_FORGET)
 		timer_arm(job->limit, JOB_BRIEF_USEC);
-	else if (order->kind == JOB_SOCKETS)
+	else if (order->kind == JOB_SOCKETS || order->kind == JOB_VIEW)
 		timer_arm(job->limit, JOB_INSTANT_USEC);
 	else if (order->kind == JOB_MEASURE || order->kind == JOB_FILES)
 		timer_arm(job->limit, JOB_MEASURE_USEC);

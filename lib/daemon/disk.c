@@ -110,18 +110,22 @@ static void unescape(char *text)
 	*to = '\0';
 }
 
+char **disk_mount_columns(const char *line)
+{
+	char **columns = strv_split(line, " \n");
+
+	for (char **column = columns; column && *column; column++)
+		unescape(*column);
+	return columns;
+}
+
 /* Returns the columns of the next mount, or NULL. `table` may be NULL. */
 static char **next_mount(FILE *table)
 {
 	_cleanup_free_ char *line = nullptr;
-	char **columns = nullptr;
 	size_t room = 0;
 
-	if (table && getline(&line, &room, table) > 0)
-		columns = strv_split(line, " \n");
-	for (char **column = columns; column && *column; column++)
-		unescape(*column);
-	return columns;
+	return table && getline(&line, &room, table) > 0 ? disk_mount_columns(line) : nullptr;
 }
 
 /* Returns the device of the innermost mount that contains the path, or NULL. */

@@ -14,6 +14,8 @@ struct original {
 	bool starts_at_boot; /* even after a stop, by the restart policy `always` */
 	struct pairs mounts; /* target → engine volume, or absolute path */
 	char **read_only;    /* the targets of such mounts */
+	char **changed;	     /* the targets at which it sees other files than their source has */
+	char *view_error;    /* why that is not known, or NULL */
 	char *config_files;  /* the paths of its Compose files, separated by commas; or NULL */
 	struct host_port *ports;
 	size_t n_ports;

@@ -43,6 +43,9 @@ enum job_kind {
 	/* Writes the socket tables of the network of each of `pids` to the stream, which is a file.
 	 * Each table follows a line SOCKETS_HEADING. */
 	JOB_SOCKETS,
+	/* Reports those targets of `mounts` at which process `pid` of container `name` sees other
+	 * files than the host has at their source. */
+	JOB_VIEW,
 	/* Exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`. With
 	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
 	JOB_SWAP,
@@ -72,11 +75,13 @@ struct volume_job {
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* 1 + the passes that have succeeded */
 	int64_t pid, signal;
-	char **pids;	  /* each as `PID CONTAINER` */
-	char **skip;	  /* JOB_FILES: paths that do not count, each beginning with ./ */
-	int64_t most;	  /* JOB_FILES: it ends after this many; 0: no limit */
-	char *standby;	  /* the machine that gets a standby from these passes, or NULL */
-	int64_t compared; /* JOB_SWAP: µs since the epoch, after which no file has changed */
+	char **pids;	     /* each as `PID CONTAINER` */
+	struct pairs mounts; /* JOB_VIEW: target → source, which is empty for a tmpfs */
+	int claim;	     /* JOB_IMPORT: enum room_claim */
+	char **skip;	     /* JOB_FILES: paths that do not count, each beginning with ./ */
+	int64_t most;	     /* JOB_FILES: it ends after this many; 0: no limit */
+	char *standby;	     /* the machine that gets a standby from these passes, or NULL */
+	int64_t compared;    /* JOB_SWAP: µs since the epoch, after which no file has changed */
 	bool create;
 	bool continues; /* JOB_SEND: `listing` is of the refresh whose files the receiver has */
 	bool final;	/* JOB_SEND: no pass follows */

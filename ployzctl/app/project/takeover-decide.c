@@ -198,6 +198,25 @@ static bool keeps_target(const struct project *project, const struct service *se
 	return false;
 }
 
+/* The copy is made from the host's view of the source. */
+static void check_view(struct project *project, const struct original *original,
+		       const struct pair *mount, struct failure *failure)
+{
+	if (original->view_error)
+		leave_behind(project, failure, NEXT_REPEAT ", or run `ployzctl doctor`",
+			     xasprintf("the copy of %s may lack what container %s has at %s: %s",
+				       mount->value, original->name, mount->key,
+				       original->view_error));
+	else if (strv_contains(original->changed, mount->key))
+		leave_behind(project, failure,
+			     "restore the mounts that the machine had when the container started, "
+			     "or restart the container if the machine's files are the right ones",
+			     xasprintf("container %s has other files at %s than the machine has in "
+				       "%s, because a mount or the directory has changed since its "
+				       "start",
+				       original->name, mount->key, mount->value));
+}
+
 static void check_mounts(struct project *project, const struct original *original,
 			 const struct service *service, struct failure *failure)
 {
@@ -211,6 +230,8 @@ static void check_mounts(struct project *project, const struct original *origina
 			"the data that container %s has at %s is not copied, and stays in %s",
 			original->name, mount->key, mount->value);
 
+		if (is_copied(project->takeover.found, mount->value))
+			check_view(project, original, mount, failure);
 		if (is_copied(project->takeover.found, mount->value) ||
 		    (service && keeps_target(project, service, mount->key)))
 			continue;

@@ -70,6 +70,20 @@ must "$compose" up -d
 run ployzctl deploy --take-over
 like "$code $(docker inspect --format '{{.State.Running}}' album-app-1) $(echo "$err" | xargs -d '\n')" \
 	'^6 true .*would lack what is mounted at .*/files/media; add "' 'a disk below a data directory is refused before the stop'
+refused=$err
+changed() { # changed NAME
+	run ployzctl deploy --take-over
+	like "$code $(docker inspect --format '{{.State.Running}}' album-app-1) $(echo "$err" | xargs -d '\n')" \
+		'^6 true .*container album-app-1 has other files at /data ' "$1"
+}
+mkdir "$work/disk"
+must inside m1 sh -c "mount --bind files/media '$work/disk' && umount files/media"
+is "$(docker exec album-app-1 cat /data/media/photo)" photo 'the container keeps a disk that the machine unmounts'
+changed 'which is refused too'
+must inside m1 sh -c "mount --bind '$work/disk' files/media && mount -t tmpfs other files"
+changed 'so is a disk that is mounted over the directory'
+must inside m1 umount files
+err=$refused
 echo "      - $(echo "$err" | grep -o '"[^"]*:/data/media"')" >>compose.yaml
 must "$compose" up -d
 must ployzctl ns policy album "host_paths=$PWD/files/media"

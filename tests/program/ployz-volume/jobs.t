@@ -47,6 +47,8 @@ mount -t tmpfs none "$disk/outer-disk" && mount --bind "$disk/outer-disk" "$disk
 run job measure "$disk/link"
 like "$out" '"mounts":\["a/two words"\]' 'it reports the mounts below the directory'
 umount "$disk/outer/a/two words" "$disk/outer-disk"
+run job view '' "\"pid\":$$,\"name\":\"no-such-container\",\"mounts\":{\"/d\":\"$from\"}"
+like "$out" '"failed".*cannot read the mounts of its process' 'a view of a process outside the container fails'
 run job disk "$from"
 is "$(final 1 disk_inodes)" "$(stat -f -c %c "$from")" 'the inodes are those of the file system'
 ok 'and some of them are free' [ "$(final 1 free_inodes)" -gt 0 ]

@@ -160,10 +160,39 @@ static void containers(void)
 	}
 }
 
+static void views(void)
+{
+	static const struct {
+		const char *name, *inspected, *expected;
+	} rows[] = {
+		{ "a stopped container has no view",
+		  "{'Mounts':[{'Destination':'/d','Source':'/s'}]}", nullptr },
+		{ "one without mounts needs none", "{'State':{'Pid':7}}", nullptr },
+		{ "each mount has its directory",
+		  "{'Id':'c1','State':{'Pid':7},'HostConfig':{'Tmpfs':{'/"
+		  "t':''}},'Mounts':[{'Destination':'/d',"
+		  "'Source':'/s'},{'Destination':'/e','Name':'bound','Source':'/v/_data'}]}",
+		  "{'kind':'view','name':'c1','pid':7,'mounts':{'/d':'/s','/e':'/srv','/t':''}}" },
+	};
+	_cleanup_(pairs_free) struct pairs devices = {};
+
+	pairs_add(&devices, "bound", "/srv");
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_json_ json_t *inspected = json_of(rows[i].inspected);
+		_cleanup_(volume_job_freep) struct volume_job *job =
+			labels_view(&devices, inspected);
+		_cleanup_free_ char *text =
+			job ? swap(codec_print(&volume_job_schema, job), '"', '\'') : nullptr;
+
+		is(text, rows[i].expected, rows[i].name);
+	}
+}
+
 int main(void)
 {
 	roles();
 	volumes();
 	containers();
+	views();
 	return tap_done();
 }

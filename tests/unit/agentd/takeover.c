@@ -148,6 +148,15 @@ static void bound_volume(void)
 		    "{'Id':'db','Mounts':[{'Type':'volume','Name':'shop_db','Destination':'/d'}]}");
 	has_part(answer.text, "\"/d\":\"/srv/db\"",
 		 "a volume that binds a directory is described as that directory");
+	config_.volume_socket = (char *)"/nonexistent";
+	engine.hold = "/db/json";
+	search();
+	engine.hold = NULL;
+	answer_held("/db/json", 200,
+		    "{'Id':'db','State':{'Pid':7},'Mounts':[{'Source':'/s','Destination':'/d'}]}");
+	pass(SECOND);
+	has_part(answer.text, "\"view_error\":\"cannot reach ployz-volume",
+		 "mounts that cannot be compared are reported");
 	world_end();
 }
 
