@@ -428,6 +428,20 @@ static void add_builds(struct head *head, char *const *keys)
 		strv_push_unique(&head->builds, xstrdup(*keys));
 }
 
+/* A rollback beyond the project's first revision may bring another project back. */
+static void set_project(struct head *head, const struct head *base,
+			const struct deploy_request *request)
+{
+	const bool goes_beyond = base && operation_has(request->verb, TRAIT_GOES_BACK) &&
+				 (request->to ?: base->revision - 1) < base->project_since;
+	const bool keeps =
+		base && (request->project ? streq(request->project, base->project) : !goes_beyond);
+
+	head->project = xstrdup(keeps ? base->project : request->project);
+	if (head->project)
+		head->project_since = keeps ? base->project_since : head->revision;
+}
+
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce)
 {
 	const struct deploy_request *request = rollout->request;
@@ -444,6 +458,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	if (!head->note_hashes && rollout->base && rollout->manifest->n_services &&
 	    !operation_has(request->verb, TRAIT_GOES_BACK))
 		head->note_hashes = xstrdup(rollout->base->note_hashes);
+	set_project(head, rollout->base, request);
 	head->hash = xstrdup(rollout->split_hash) ?: manifest_hash(rollout->manifest);
 	head->release = rollout->release;
 	head->release_number = rollout->release_number;

@@ -286,6 +286,8 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "only for recover requests: the id of the off-site backup"),
 	FIELD(struct deploy_request, note_hashes, CODEC_STRING, .max = NOTE_HASHES_MAX,
 	      .note = "for the head; absent: the head keeps its own"),
+	FIELD(struct deploy_request, project, CODEC_STRING, .max = 100,
+	      .note = "for the head; absent: the head keeps its own"),
 	FIELD(struct deploy_request, restart_followers, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "leased restarts the plan's followers; absent: the client does"),
 	FIELD(struct deploy_request, hostnames, CODEC_PAIRS,

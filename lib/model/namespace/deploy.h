@@ -181,6 +181,7 @@ struct deploy_request {
 	struct pairs references; /* recover: NAME@DIGEST of those that a registry has */
 	char *backup;		 /* recover: the id of the off-site backup */
 	char *note_hashes;	 /* as in struct head; NULL keeps those of the last revision */
+	char *project;		 /* likewise */
 	bool restart_followers;	 /* an older client restarts them itself */
 	struct pairs hostnames;	 /* recover: as in the head of the backup */
 	char **builds;		 /* likewise */

@@ -176,6 +176,8 @@ struct head {
 	struct pairs
 		held_since; /* job → sequence of the log, before which a `resume` does not count */
 	char *note_hashes;  /* of the notes about the Compose files; only ployzctl reads them */
+	char *project;	    /* identifies the Compose project for ployzctl; may be NULL */
+	int64_t project_since;	/* the first revision with that value */
 	struct pairs hostnames; /* those that are not the default; see hostname.h */
 	/* The images that Compose had built for a project that was taken over, as keys from
 	 * image_keys(). Their names do not show the owner. An empty head keeps them, because the

@@ -1,4 +1,4 @@
-/* Describes the Git commit from which a project is deployed. */
+/* Describes the Git repository and the commit from which a project is deployed. */
 #include "ployzctl/app/project/project.h"
 
 #define SUBJECT_BYTES 200
@@ -39,4 +39,23 @@ char *checkout_describe(const struct compose *c)
 	subject = terminal_escape(commit + length + (commit[length] == ' '));
 	cut = str_cut(subject, SUBJECT_BYTES);
 	return xasprintf("commit %.*s%s%s%s", (int)length, commit, state, *cut ? ": " : "", cut);
+}
+
+int checkout_identify(struct project *project)
+{
+	const struct compose *c = &project->compose;
+	_cleanup_free_ char *url = nullptr, *path = nullptr, *identity = nullptr;
+
+	if (!c->project || strv_contains(c->options->files, "-"))
+		return 0;
+	if (!c->options->confine)
+		url = GIT(c->directory, "config", "--get", "remote.origin.url");
+	if (url && is_tracked(c->directory))
+		path = GIT(c->directory, "rev-parse", "--show-prefix");
+	identity = path ? identity_of_repository(url, path) : identity_of_directory(c->directory);
+	if (!identity || !c->get_head)
+		return 0;
+	project->is_foreign = identity_is_foreign(c->get_head(c->userdata), identity);
+	snprintf(project->identity, sizeof(project->identity), "%s", identity);
+	return project->head_code;
 }

@@ -143,7 +143,7 @@ static int plan_project(const struct project *project, bool explain, struct plan
 		return await_report(ctl, &failure);
 	compare_drop_unchanged(&project->values, &(*ret)->differences);
 	if (is_unnamed(&project->compose))
-		mistakes_check_unnamed(*ret, project->manifest);
+		mistakes_check_unnamed(*ret, project->manifest, project->is_foreign);
 	if (project->keeps_data)
 		mistakes_refuse(ctl, *ret);
 	code = check_images(ctl, *ret) ?: takeover_check_containers(project, explain, *ret);
@@ -191,7 +191,7 @@ static int read_project(struct project *project, const struct project_options *o
 	project->takeover.is_declined = options->no_take_over;
 	project->takeover.accepts_variables = options->accept_variables;
 	project->takeover.accepts_neighbours = options->accept_neighbours;
-	code = project_read(project, &options->files);
+	code = project_read(project, &options->files) ?: checkout_identify(project);
 	/* Each service then runs the image that its build would be tagged with. */
 	if (build_obstacle(options))
 		project->compose.builds = NULL;
@@ -501,6 +501,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 	task.supplied = project.values.supplied;
 	task.values = &project.values;
 	task.unnamed = is_unnamed(&project.compose);
+	task.project = *project.identity ? project.identity : nullptr;
+	task.is_foreign = project.is_foreign;
 	task.keeps_data = project.keeps_data;
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options, rehearse);

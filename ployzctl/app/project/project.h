@@ -30,6 +30,8 @@ struct project {
 	const char *action; /* completes "cannot" */
 	bool offline;
 	bool keeps_data;	 /* see struct deploy_task */
+	bool is_foreign;	 /* likewise */
+	char identity[32];	 /* the `project` for its head; empty: none */
 	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
 	struct builder *builder; /* NULL until builds_begin() */
 	struct answers platform; /* struct agent_listed of the session's machine */
@@ -64,6 +66,8 @@ void project_clear(struct project *project);
 /* Returns the reason for a deploy without --why, which the caller frees, or NULL if Git does not
  * track the project's directory. */
 char *checkout_describe(const struct compose *c);
+/* Sets `identity` and `is_foreign`. Returns 0, or an exit code after printing an error. */
+int checkout_identify(struct project *project);
 
 /* --- notes.c */
 

@@ -110,7 +110,7 @@ int deploy_task_plan(struct deploy_task *task)
 	if (task->resets_env)
 		mistakes_drop_warnings(task->plan, WARNING_BRANCH_LOSES_ENV);
 	if (task->unnamed)
-		mistakes_check_unnamed(task->plan, task->manifest);
+		mistakes_check_unnamed(task->plan, task->manifest, task->is_foreign);
 	if (task->keeps_data)
 		mistakes_refuse(ctl, task->plan);
 	if (task->values)
@@ -205,6 +205,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
 		.backup = task->backup,
 		.note_hashes = task->note_hashes,
+		.project = task->project,
 		.pull = task->pull,
 		.failover = task->failover,
 		.takeover = task->takeover,

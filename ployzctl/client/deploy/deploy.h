@@ -318,6 +318,7 @@ struct deploy_task {
 	const struct pairs *references;	 /* as in struct deploy_request, or NULL */
 	char *backup;			 /* as in struct deploy_request */
 	char *note_hashes;		 /* likewise */
+	char *project;			 /* likewise */
 	char **pull;			 /* likewise */
 	bool no_port_check;		 /* likewise */
 	struct pairs hostnames;		 /* likewise */
@@ -338,6 +339,7 @@ struct deploy_task {
 	struct waiting *replan; /* see struct follow_options */
 	bool is_step;	 /* of another command, so it prints neither its plan nor its addresses */
 	bool unnamed;	 /* the manifest is that of a Compose project without `name` */
+	bool is_foreign; /* another project has deployed the namespace */
 	bool keeps_data; /* a plan that would hide data is refused */
 
 	struct plan *plan; /* from deploy_task_plan() */
@@ -364,10 +366,23 @@ int deploy_task_check_sequence(const struct deploy_task *task, const struct plan
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 
+/* --- identity.c (pure decision) */
+
+/* Whether many projects keep their file in a directory with this name. */
+bool identity_is_common(const char *name);
+/* Both return the `project` of a head, which the caller frees, or NULL if they cannot tell projects
+ * apart. The first takes the URL of a Git repository and the project's path in it, and the second
+ * the absolute path of a project without one. */
+char *identity_of_repository(const char *url, const char *path);
+char *identity_of_directory(const char *directory);
+/* Whether the head has something of another project. Both may be NULL. */
+bool identity_is_foreign(const struct head *head, const char *identity);
+
 /* --- mistakes.c */
 
-/* For a Compose project without `name`: adds a warning if it seems to replace another project. */
-void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest);
+/* For a Compose project without `name`: adds a warning if it seems to replace another project.
+ * See struct deploy_task for `is_foreign`. */
+void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, bool is_foreign);
 void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind);
 /* Adds a refusal for each warning that the deploy would hide data, or replace another project. */
 void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan);

@@ -39,40 +39,42 @@ static bool mounts_existing(const struct plan *plan, const struct manifest *mani
 	return false;
 }
 
-/* Many projects keep their file in a directory with such a name. */
-static bool is_common_directory(const char *name)
-{
-	static char *const names[] = { "docker",     "compose", "docker-compose", "deploy",
-				       "deployment", "src",	"infra",	  "server",
-				       "stack",	     "prod",	"production",	  nullptr };
-
-	return strv_contains(names, name);
-}
-
-/* Two projects may have a service such as `db` in common. For a common directory, it is therefore
- * enough that one service takes the place of another. */
-void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
+/* Returns how the plan shows that it may be of another project, or nullptr. Two projects may have a
+ * service such as `db` in common. For a common directory, it is therefore enough that one service
+ * takes the place of another. */
+static const char *replacement(const struct plan *plan, const struct manifest *manifest)
 {
 	size_t added = 0;
 
 	if (plan->removes_all || !removes_service(plan, manifest))
-		return;
+		return nullptr;
 	for (size_t i = 0; i < manifest->n_services; i++)
 		added += is_added(plan, manifest->services[i].name);
-	if (added < manifest->n_services && !(added && is_common_directory(plan->ns)))
+	if (added == manifest->n_services)
+		return "removes every service of";
+	return added && identity_is_common(plan->ns) ? "replaces services of" : nullptr;
+}
+
+void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, bool is_foreign)
+{
+	const char *sign = replacement(plan, manifest);
+	_cleanup_free_ char *same =
+		sign ? nullptr
+		     : xasprintf("if it is the same project, write `name: %s`; ", plan->ns);
+
+	if (!sign && !is_foreign)
 		return;
 	plan_add_warning(
 		plan,
 		warning_new(
 			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
-			next_step_new("to run both, give this project its own `name`, or "
+			next_step_new("%sto run both, give this project its own `name`, or "
 				      "use --namespace; after such a deploy, `ployzctl "
 				      "rollback %s --to %lld` brings them back",
-				      plan->ns, (long long)plan->revision),
-			"this project has no `name`, and %s of "
-			"namespace %s, which may be another project's%s",
-			added < manifest->n_services ? "replaces services"
-						     : "removes every service",
+				      same ?: "", plan->ns, (long long)plan->revision),
+			"this project has no `name`, and %s namespace %s, which may be another "
+			"project's%s",
+			sign ?: "is from another repository or directory than the services of",
 			plan->ns,
 			mounts_existing(plan, manifest)
 				? "; it can also write to their volumes, which no rollback undoes"

@@ -104,6 +104,13 @@ run on m1 plan -f "$wiki.named"
 exits 1 'a project with a name has a plan'
 unlike "$out" 'no `name`' 'without the warning'
 
+cp -r "$work/shop" "$work/blog"
+run on m1 deploy -f "$work/blog/docker/compose.yaml" --yes </dev/null
+like "$code $(echo "$err" | tail -n 1)" '^6 .*from another repository or directory.*write `name: docker`' 'a project with the same services is refused too'
+mkdir "$work/laptop" && cp -r "$work/shop" "$work/laptop"
+run on m1 plan -f "$work/laptop/shop/docker/compose.yaml"
+exits 1 'but not a copy of the first one'
+
 run on m1 --json deploy -f "$wiki" --accept-hidden-data </dev/null
 exits 0 'that option deploys it'
 ok 'the way back works without a question' replies n 'rollback docker --to 1'

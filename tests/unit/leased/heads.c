@@ -16,6 +16,44 @@ static struct manifest *manifest_of(const char *text)
 	return manifest;
 }
 
+/* Revision 5 is committed, and has had project git:1 since revision 3. */
+static void projects(const struct rollout *template, const struct head *committed)
+{
+	static const struct {
+		const char *name, *verb;
+		char *project;
+		int64_t to;
+		const char *expected;
+	} rows[] = {
+		{ "a commit without a project keeps it", "deploy", nullptr, 0, "git:1 3" },
+		{ "so does the same project", "deploy", "git:1", 0, "git:1 3" },
+		{ "another one replaces it", "deploy", "git:2", 0, "git:2 6" },
+		{ "a rollback keeps it", "rollback", nullptr, 0, "git:1 3" },
+		{ "up to its first revision", "rollback", nullptr, 3, "git:1 3" },
+		{ "but not beyond that", "rollback", nullptr, 2, "- 0" },
+	};
+	struct deploy_request request = *template->request;
+	struct rollout rollout = *template;
+	struct head base = *committed;
+
+	is(committed->project, "git:1", "a commit records its Compose project");
+	base.revision = 5;
+	base.project_since = 3;
+	rollout.base = &base;
+	rollout.request = &request;
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(head_freep) struct head *next = nullptr;
+		_cleanup_free_ char *got = nullptr;
+
+		request.verb = (char *)rows[i].verb;
+		request.project = rows[i].project;
+		request.to = rows[i].to;
+		next = head_next(&rollout, "t", "n");
+		got = xasprintf("%s %lld", next->project ?: "-", (long long)next->project_since);
+		is(got, rows[i].expected, rows[i].name);
+	}
+}
+
 static void test_heads(void)
 {
 	struct manifest *manifest = manifest_of("{\"namespace\":\"shop\",\"services\":{\"web\":{"
@@ -74,7 +112,9 @@ static void test_heads(void)
 	rollout.candidates = list;
 	rollout.n_candidates = 2;
 	rollout.request->note_hashes = "0a1b2c";
+	rollout.request->project = "git:1";
 	committed = head_next(&rollout, "t2", "n2");
+	rollout.request->project = nullptr;
 	rollout.request->note_hashes = NULL;
 	ok(committed->revision == 1 && !committed->open && committed->n_services == 1 &&
 		   committed->services[0].n_slots == 2 &&
@@ -100,6 +140,7 @@ static void test_heads(void)
 	head_free(opened);
 	opened = head_next(&rollout, "t5", "n5");
 	is(opened->note_hashes, "0a1b2c", "a commit without a Compose file keeps the notes");
+	projects(&rollout, committed);
 	ok(opened->services[0].n_slots == 1 &&
 		   streq(opened->services[0].slots[0].address, "10.101.1.2") &&
 		   streq(opened->services[0].slots[0].hash, "h"),
