@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} does not answer; run `ployzctl doctor`."
       - alert: PloyzDiskFilling
-        expr: ployz_machine_disk_free_bytes < 0.1 * ployz_machine_disk_bytes
+        expr: ployz_machine_disk_free_bytes < 0.1 * ployz_machine_disk_bytes or ployz_machine_image_disk_free_bytes < 0.1 * ployz_machine_image_disk_bytes
         for: 10m
         labels: {severity: warning}
         annotations:

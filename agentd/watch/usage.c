@@ -96,6 +96,10 @@ static void add_machine(struct machine_usage *answer, const struct engine *engin
 
 	usage_read_machine("", &answer->usage);
 	answer->cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	if (engine->images && statvfs(engine->images, &disk) == 0) {
+		answer->image_disk_bytes = (int64_t)(disk.f_blocks * disk.f_frsize);
+		answer->image_disk_free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
+	}
 	if (!engine->root || statvfs(engine->root, &disk) < 0)
 		return;
 	answer->disk_bytes = (int64_t)(disk.f_blocks * disk.f_frsize);

@@ -49,6 +49,8 @@ static const struct codec_field machine_usage_fields[] = {
 	MEASURED(struct machine_usage, cpus, "number of processors"),
 	MEASURED(struct machine_usage, disk_bytes, "size of the engine's file system"),
 	MEASURED(struct machine_usage, disk_free_bytes, "free space on it"),
+	MEASURED(struct machine_usage, image_disk_bytes, "size of another one that has the images"),
+	MEASURED(struct machine_usage, image_disk_free_bytes, "free space on it"),
 	FIELD_LIST(struct machine_usage, instances, n_instances, CODEC_LIST,
 		   &instance_usage_schema),
 	FIELD(struct machine_usage, error, CODEC_STRING,

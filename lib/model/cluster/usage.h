@@ -29,6 +29,7 @@ struct machine_usage {
 	struct resource_use usage;
 	int64_t cpus;
 	int64_t disk_bytes, disk_free_bytes;
+	int64_t image_disk_bytes, image_disk_free_bytes; /* if the images are on another disk */
 	struct instance_usage *instances;
 	size_t n_instances;
 	char *error; /* why an instance was not measured, or NULL */

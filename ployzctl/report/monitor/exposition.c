@@ -275,6 +275,8 @@ static void add_usage(struct page *page, const struct machine_answer *answer)
 	put(page, METRIC_MACHINE_CPUS, machine, usage->cpus);
 	put(page, METRIC_MACHINE_DISK, machine, usage->disk_bytes);
 	put(page, METRIC_MACHINE_DISK_FREE, machine, usage->disk_free_bytes);
+	put(page, METRIC_MACHINE_IMAGE_DISK, machine, usage->image_disk_bytes);
+	put(page, METRIC_MACHINE_IMAGE_DISK_FREE, machine, usage->image_disk_free_bytes);
 	add_use(page, METRIC_MACHINE_CPU, machine, &usage->usage);
 	for (size_t i = 0; i < usage->n_instances; i++) {
 		const struct instance_usage *of = &usage->instances[i];

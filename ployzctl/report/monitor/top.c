@@ -121,6 +121,14 @@ static char *size_cell(double bytes)
 	return bytes < 0 ? NULL : size_human((uint64_t)bytes);
 }
 
+static char *disk_cell(const struct machine_usage *host)
+{
+	_cleanup_free_ char *disk = size_cell((double)host->disk_free_bytes);
+	_cleanup_free_ char *images = size_cell((double)host->image_disk_free_bytes);
+
+	return images ? xasprintf("%s, images %s", disk ?: "-", images) : steal(disk);
+}
+
 static void add_line(struct table *table, const struct row *row)
 {
 	const struct instance_usage *of = row->instance;
@@ -130,7 +138,7 @@ static void add_line(struct table *table, const struct row *row)
 			    *limit = size_cell(figures[LIMIT]);
 	_cleanup_free_ char *in = size_cell(figures[RECEIVED]), *out = size_cell(figures[SENT]);
 	_cleanup_free_ char *restarts = xasprintf("%lld", (long long)row->restarts);
-	_cleanup_free_ char *disk = size_cell((double)row->host->disk_free_bytes);
+	_cleanup_free_ char *disk = disk_cell(row->host);
 	_cleanup_free_ char *cpus = xasprintf("%lld", (long long)row->host->cpus);
 	_cleanup_free_ char *name =
 		of ? xasprintf("%s/%s/%lld", of->ns, of->service, (long long)of->slot) : NULL;
