@@ -8,6 +8,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "lib/daemon/disk.h"
 #include "ployz-volume/ployz-volume.h"
 
 #define BLOCK_BYTES 512
@@ -101,6 +102,20 @@ static int check_end(struct archive *reader, struct failure *failure)
 			   "the archive is truncated: it has no end marker");
 }
 
+/* An archive does not state the number of its files, so the reserve is checked after each. */
+static int check_inodes(const struct work *work, struct failure *failure)
+{
+	struct disk disk = {};
+
+	if (disk_read(".", &disk) < 0 || disk_inode_room(&disk, work->job->claim) >= 0)
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED,
+			   "delete files on that disk, and repeat the command",
+			   "the archive has too many files: after %lld of them, the disk has only "
+			   "the inodes that must stay free",
+			   (long long)work->report->files);
+}
+
 static la_ssize_t on_read(_unused_ struct archive *reader, void *unpacker, const void **ret_bytes)
 {
 	return unpacker_read(unpacker, ret_bytes);
@@ -132,6 +147,9 @@ static int extract(const struct work *work, struct archive *reader, struct archi
 			top[1] = (struct timespec){ archive_entry_mtime(entry),
 						    archive_entry_mtime_nsec(entry) };
 		work->report->files++;
+		r = check_inodes(work, failure);
+		if (r < 0)
+			return r;
 	}
 	if (r != ARCHIVE_EOF)
 		return refuse(reader, NULL, failure);

@@ -11,7 +11,9 @@ void adoption_on_copied(const struct volume_step *step, void *userdata)
 void adoption_admit(int fd, void *userdata)
 {
 	struct transfer *transfer = userdata;
-	const struct volume_job job = { .kind = JOB_IMPORT, .path = transfer->path };
+	const struct volume_job job = { .kind = JOB_IMPORT,
+					.path = transfer->path,
+					.claim = transfer->order->claim };
 
 	timer_free(steal(transfer->input));
 	transfer->job = job_start(transfer->agentd, &job, fd, adoption_on_copied, transfer);

@@ -2,6 +2,8 @@
  * adoption. Other rollouts skip them. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/rules/restore-placement.h"
+
 /* --- survey: lists the copies, and reads the committed manifest */
 
 static bool has_release(const struct rollout *r)
@@ -107,6 +109,8 @@ static void ask_adoption(struct rollout *r, struct participant *p, enum subject_
 				      .promote = r->adopts_in_place,
 				      .capture = change->snapshot };
 
+	if (order.input && change->source && str_starts(change->source, RESTORATION_LABEL))
+		order.claim = CLAIM_RECOVERY;
 	if (order.promote)
 		order.record = (struct head_volume *)head_volume(r->head, order.volume, NULL);
 	rollout_command(r, &order.command);

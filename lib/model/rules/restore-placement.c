@@ -142,6 +142,7 @@ struct candidate {
 	int admission; /* 2: the placements admit it; 1: all their keys but `machines` do */
 	bool fits, keeps_driver, has_data, preferred;
 	int64_t room;
+	struct inode_demand inodes;
 };
 
 static bool wants_pool(const struct restore_placement_input *input, const char *name)
@@ -179,15 +180,17 @@ static struct restore_placement_space need_on(const struct restore_placement_inp
 					      const struct group *group,
 					      const struct copy_holder *machine, bool with_pool)
 {
-	struct restore_placement_space need = { 0, 0 };
+	struct restore_placement_space need = {};
 
 	for (size_t i = 0; i < group->n_sources; i++) {
 		const struct restore_data *source = &group->sources[i];
 		const struct volume_copy *copy = restore_data_snapshot(input, source, machine);
 		const bool pooled = with_pool && wants_pool(input, source->data.volume);
 
-		if (!copy || (copy->driver == VOLUME_BTRFS) != pooled)
-			*(pooled ? &need.pool_bytes : &need.bytes) += source->data.bytes;
+		if (copy && (copy->driver == VOLUME_BTRFS) == pooled)
+			continue;
+		*(pooled ? &need.pool_bytes : &need.bytes) += source->data.bytes;
+		need.inodes += pooled ? 0 : source->data.inodes;
 	}
 	return need;
 }
@@ -221,7 +224,12 @@ static struct candidate candidate_of(const struct fitting *fitting, const struct
 	}
 	if (!c.keeps_driver)
 		c.need = need_on(input, group, machine, false);
-	c.fits = !listed->problem && has_room(c.room, c.need.bytes);
+	c.inodes = (struct inode_demand){ .claim = CLAIM_RECOVERY,
+					  .files = c.need.inodes,
+					  .free = listed->free_inodes - taken->inodes,
+					  .total = listed->disk_inodes };
+	c.fits = !listed->problem && has_room(c.room, c.need.bytes) &&
+		 room_inodes_left(c.inodes) >= 0;
 	return c;
 }
 
@@ -257,11 +265,15 @@ static int refuse_machine(const char *ns, const char *volume, const struct candi
 	const struct volume_listed *listed = best->machine->listed;
 	_cleanup_free_ char *needed = size_human((uint64_t)room_for_copy(best->need.bytes));
 	_cleanup_free_ char *left = size_human((uint64_t)MAX2(best->room, (int64_t)0));
+	_cleanup_free_ char *few_inodes = room_inodes_refusal(best->inodes);
 
-	if (listed->problem)
-		return failure_set(failure, FAILURE_REFUSED, listed->hint,
-				   "cannot restore volume %s/%s: on machine %s, %s", ns, volume,
-				   best->machine->member->id, listed->problem);
+	if (listed->problem || few_inodes)
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			listed->problem ? listed->hint
+					: "delete files there, or add a machine with a larger disk",
+			"cannot restore volume %s/%s: on machine %s, %s", ns, volume,
+			best->machine->member->id, listed->problem ?: few_inodes);
 	return failure_set(
 		failure, FAILURE_REFUSED,
 		"free up space there, or add a machine with a larger disk",
@@ -399,6 +411,7 @@ static int place_group(const struct fitting *fitting, struct group *group, struc
 		group->n_candidates += all[i].fits && all[i].admission == all[0].admission;
 	chosen = &all[MIN2(group->choice, group->n_candidates - 1)];
 	fitting->result->taken[chosen->machine - input->machines].bytes += chosen->need.bytes;
+	fitting->result->taken[chosen->machine - input->machines].inodes += chosen->need.inodes;
 	fitting->result->taken[chosen->machine - input->machines].pool_bytes +=
 		chosen->need.pool_bytes;
 	note_in_place(fitting, group, chosen);

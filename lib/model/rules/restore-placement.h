@@ -18,11 +18,13 @@ struct restore_data_backup {
 	const char *snapshot;  /* the name of its download, which a machine may have already */
 	const char *preferred; /* id of a machine */
 	bool imported;	       /* the download is no snapshot, but the volume itself */
+	int64_t inodes;	       /* 0: not known */
 };
 
 /* Disk space on one machine. */
 struct restore_placement_space {
 	int64_t bytes, pool_bytes;
+	int64_t inodes; /* outside the pool */
 };
 
 /* Sets *ret to the plan of a deploy, which may have refusals. The snapshots of the fills need not

@@ -303,6 +303,7 @@ int layout_place(struct layout *layout, struct restoration *restoration,
 		backups[i] = (struct restore_data_backup){
 			.volume = volume->name,
 			.bytes = volume->present ? 0 : volume->part->bytes,
+			.inodes = volume->present ? 0 : volume->part->inodes,
 			.snapshot = volume->arrival == ARRIVAL_SNAPSHOT ? volume->label : NULL,
 			.preferred = preferred_machine(layout, restoration, volume->name),
 			.imported = volume->arrival == ARRIVAL_IMPORT,

@@ -209,11 +209,12 @@ struct part {
 	char *snapshot;
 	char *file;
 	int64_t bytes;
-	char *digest;  /* see struct pump_sum */
-	int64_t epoch; /* of a volume's snapshot; 0: not recorded */
-	char *arch;    /* of an image; NULL: not recorded */
-	bool marked;   /* it has left a mark on its volume */
-	bool rewound;  /* its volume was older than a standby or an earlier backup */
+	char *digest;	/* see struct pump_sum */
+	int64_t epoch;	/* of a volume's snapshot; 0: not recorded */
+	char *arch;	/* of an image; NULL: not recorded */
+	int64_t inodes; /* of a volume; 0: not recorded */
+	bool marked;	/* it has left a mark on its volume */
+	bool rewound;	/* its volume was older than a standby or an earlier backup */
 };
 DEFINE_MODEL(part);
 

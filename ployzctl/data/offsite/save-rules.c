@@ -47,6 +47,7 @@ void save_describe_data(const struct inventory *inventory, const struct offsite_
 
 	part->marked = asked && snapshot->capture->mark;
 	part->rewound = !part->marked && (found.standby || found.backup);
+	part->inodes = snapshot->capture->inodes;
 	part->epoch = ancestry_epoch(snapshot);
 	if (part->rewound && found.standby)
 		part->epoch = ancestry_epoch(found.standby) - 1;

@@ -269,6 +269,7 @@ static const struct codec_field part_fields[] = {
 	FIELD(struct part, marked, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct part, rewound, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct part, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT),
+	FIELD(struct part, inodes, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema part_schema = SCHEMA(part);

@@ -206,4 +206,17 @@ run early_pass "$disk/racy" "$disk/racy-copy"
 like "$out" '^2 .*"done".*"ended_early":true' 'the receiver gives up: it reports an early end'
 run copy_pass "$disk/racy" "$disk/racy-copy"
 like "$out" '^2 .*"failed".*a directory of the volume changed' 'the receiver gives up: it fails a final pass'
+
+mkdir "$disk/many" "$disk/few-inodes"
+(cd "$disk/many" && seq 90 | xargs touch)
+import_many() { # import_many CLAIM
+	mount -t tmpfs -o nr_inodes=100 few "$disk/few-inodes"
+	run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"export\",\"path\":\"$disk/many\"}" \
+		"$receiver" "{\"kind\":\"import\",\"path\":\"$disk/few-inodes\",\"claim\":\"$1\"}"
+	umount "$disk/few-inodes"
+}
+import_many ordinary
+like "$out" '^2 .*"failed".*too many files: after 7[0-9] of them' 'an import leaves the reserve of inodes'
+import_many recovery
+exits 0 'unless it is a recovery'
 done_testing

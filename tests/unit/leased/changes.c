@@ -241,9 +241,18 @@ static void failed_snapshot(void)
 	pass(5);
 	is_int((long long)count(&requests, "agentd.volume.adopt"), 1,
 	       "the archive is not asked for again while it becomes a snapshot");
+	ok(!has(&requests, "\"claim\":\"recovery\""), "an import leaves the reserve of the disk");
 	keeping = "'state':'failed','reason':'the disk is full'";
 	ended("d1", "failed", "a snapshot that fails, fails the import");
 	has_records("3 m2/1", "the record stays");
+}
+
+static void download(void)
+{
+	seed(AT("m2"), "", COPY(1, "live", ""));
+	request("volume.import", ON_M2 ",'source':'offsite-b1'" AS_SNAPSHOT);
+	pass(5);
+	ok(has(&requests, "\"claim\":\"recovery\""), "a backup's download may take the reserve");
 }
 
 static void lost_commit(void)
@@ -316,6 +325,7 @@ int main(void)
 	in_world("bad requests", bad_requests);
 	in_world("a failed copy", failed_copy);
 	in_world("a failed snapshot", failed_snapshot);
+	in_world("a download", download);
 	in_world("a lost commit", lost_commit);
 	in_world("a lost acknowledgement", lost_acknowledgement);
 	in_world("a reused name", reuse);

@@ -182,7 +182,7 @@ static void test_used_space(void)
 		.machines = xmemdup(&machine, sizeof(machine)), .n_machines = 1
 	};
 
-	scenario_use_space(&scenario, "m1", &(struct restore_placement_space){ MIB, 100 * MIB });
+	scenario_use_space(&scenario, "m1", &(struct restore_placement_space){ MIB, 100 * MIB, 0 });
 	is_int(scenario.machines->copies->pool_bytes, 50 * MIB,
 	       "the next namespace gets only the rest of a pool");
 	is_int(scenario.machines->copies->free_bytes, -1, "an unknown size stays unknown");

@@ -37,12 +37,15 @@ static const struct row {
 	const char *running;  /* NULL: db.0 on m1 */
 	const char *copies;   /* on m3 */
 	const char *assumed;
-	bool whole; /* the namespace is restored in a cluster that lacks it */
+	int64_t inodes[2]; /* the free ones of m2 and m3; 0: no limit */
+	bool whole;	   /* the namespace is restored in a cluster that lacks it */
 } rows[] = {
 	/* clang-format off */
 	{ .name = "a lost volume goes to the most room", WORLD("", ""), DB(""), "data m2 offsite-b" },
 	{ .name = "or to its earlier download", WORLD("", ""), DB(""), "data m3 offsite-b present",
 	  .copies = KEPT("data", "manual", "offsite-b") },
+	{ .name = "or where its files have inodes", WORLD("", ""), DB(""), "data m3 offsite-b", .inodes = { 104, 105 } },
+	{ .name = "which may be nowhere", WORLD("", ""), DB(""), "!on machine m2, 104 inodes are free", .inodes = { 104, 104 } },
 	{ .name = "its placement follows, within its zone", WORLD("", " zone=a"),
 	  DB(",'placement':{'machines':['m1'],'zones':['a']}"),
 	  "data m3 offsite-b; service db is placed on machine m3, with its volume" },
@@ -124,7 +127,7 @@ static char *outcome(const struct restore_placement_input *input)
 static void check(const struct row *row)
 {
 	static const struct restore_data_backup backups[] = {
-		{ .volume = "data", VOLUME_BYTES, "offsite-b" },
+		{ .volume = "data", VOLUME_BYTES, "offsite-b", .inodes = 100 },
 		{ .volume = "files", VOLUME_BYTES, "offsite-b" }
 	};
 	_cleanup_(manifest_freep) struct manifest *manifest =
@@ -133,13 +136,16 @@ static void check(const struct row *row)
 		xasprintf("{'free_bytes':%lld,'copies':[%s]}", 3 * VOLUME_BYTES, row->copies ?: "");
 	_cleanup_(volume_listed_freep) struct volume_listed *small =
 		from_text(&volume_listed_schema, text);
-	const struct volume_listed large = { .free_bytes = 4 * VOLUME_BYTES };
+	const struct volume_listed large = { .free_bytes = 4 * VOLUME_BYTES,
+					     .free_inodes = row->inodes[0],
+					     .disk_inodes = row->inodes[0] };
 	const struct volume_listed *listed[MACHINES] = { NULL, &large, small };
 	struct scene scene = { .assumed = from_text(&assumptions_schema, row->assumed ?: "{}") };
 	struct world *world = &scene.world;
 	struct copy_holder machines[MACHINES];
 	_cleanup_free_ char *got = NULL;
 
+	small->free_inodes = small->disk_inodes = row->inodes[1];
 	make_world(world, row->world);
 	if (!row->whole)
 		commit(world, row->manifest, row->running ?: "db.0@m1=ready");
