@@ -5,6 +5,7 @@
 #define CHANGED ",'user':'1'"
 #define ALL(services) SHOP(services, "'data':{},'more':{}")
 #define APP(more) ALL(SERVICE("app", PAUSES more))
+#define OVERLAPS(more) ALL(SERVICE("app", ",'update':'start-first'" more))
 #define BESIDE(app, web) ALL(SERVICE("app", PAUSES app) "," SERVICE("web", web))
 #define MOUNT(members) ",'mounts':[{" members "}]"
 #define DATA MOUNTS("data")
@@ -101,8 +102,9 @@ static const struct row rows[] = {
 	{ ROW("the data in a VOLUME requires the stop", "m1", ALL(SERVICE("app", "")), RUNS,
 	      RESTART, "app.0="),
 	  .edit = written_image_volume },
-	{ ROW("unless start-first gives it up", "m1",
-	      ALL(SERVICE("app", ",'update':'start-first'")), RUNS, RESTART, "app.0"),
+	{ ROW("also despite start-first", "m1", OVERLAPS(""), RUNS, RESTART, "app.0="),
+	  .edit = written_image_volume },
+	{ ROW("unless a deploy gives it up", "m1", OVERLAPS(""), RUNS, OVERLAPS(CHANGED), "app.0"),
 	  .edit = written_image_volume },
 
 	{ ROW("another service keeps its data", "m1; m2", BESIDE("", DATA), BOTH_RUN, RESTART,
