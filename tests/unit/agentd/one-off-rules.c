@@ -51,6 +51,7 @@ static const struct row programs[] = {
 	  "refused" },
 	{ "  behind launchers", { "", "httpd", "timeout,5,gosu,www,env,-i,httpd" }, "refused" },
 	{ "a user is no program", { "", "app", "gosu,app,import" }, "writes" },
+	{ "  also as the last word", { "", "app", "gosu,app" }, "writes" },
 	{ "the entry point is refused", { "with-entrypoint", "httpd", "ls" }, "refused" },
 	{ "  also by its name", { "entrypoint=tini,--,/enter", "httpd", "/enter,ls" }, "refused" },
 	{ "  and the program behind it", { "entrypoint=/enter", "httpd", "httpd,-v" }, "refused" },

@@ -261,8 +261,47 @@ static void decide_copy(_unused_ const struct words *options, const char *const 
 		put_number(result, "mark=", copy.mark->epoch);
 }
 
+/* A service runs on the machine `on`, and machine b does not answer. */
+static const struct row unlisted[] = {
+	{ "a silent machine may have the data that the last backup lacked",
+	  { "on=b lacked=shop" },
+	  "b" },
+	{ "not one without a slot", { "on=a lacked=shop" }, "" },
+	{ "nor if another namespace lacked it", { "on=b lacked=blog" }, "" },
+	{ "nor without an earlier backup", { "on=b" }, "" },
+};
+
+static void find_unlisted(const struct words *options, const char *const *, struct strbuf *result)
+{
+	struct inventory_machine machines[] = { { .id = "a", .listed = &(struct volume_listed){} },
+						{ .id = "b" } };
+	struct slot slot = { .machine = (char *)word(options, "on") };
+	struct head_service service = { .slots = &slot, .n_slots = 1 };
+	char *lacked[] = { (char *)word(options, "lacked"), nullptr };
+	const struct listed_backup previous = { .outside = lacked };
+
+	put(result, save_find_unlisted(
+			    &(struct inventory){ .machines = machines, .n_machines = 2 },
+			    &(struct head){ .ns = "shop", .services = &service, .n_services = 1 },
+			    *lacked ? &previous : nullptr));
+}
+
+static void inodes(void)
+{
+	struct part part = { .name = "data" };
+	struct scene scene;
+
+	scene_parse(&scene, "data live");
+	save_describe_data(&scene.inventory, &(struct offsite_state){},
+			   &(struct volume_copy){ .capture = &(struct capture){ .inodes = 7 } },
+			   false, &part);
+	is_int(part.inodes, 7, "a backup records the inodes of its snapshot");
+}
+
 int main(void)
 {
+	ROWS_CHECK(unlisted, find_unlisted);
+	inodes();
 	ROWS_CHECK(volumes_rows, decide_volumes);
 	ROWS_CHECK(marks_rows, decide_marks);
 	ROWS_CHECK(outcome_rows, decide_outcome);
