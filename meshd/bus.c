@@ -10,6 +10,7 @@
 static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_STORE_CHECK, verify_serve },
 	{ SUBJECT_STORE_USAGE, usage_serve },
+	{ SUBJECT_STORE_MANIFEST, manifests_serve },
 	{ SUBJECT_STORE_COMPACT, compact_serve },
 	{ SUBJECT_STORE_RECLAIM, compact_serve_reclaim },
 	{ SUBJECT_STORE_ACCEPT, accept_serve },
@@ -73,6 +74,7 @@ static json_t *status(void *userdata)
 	}
 	json_object_set_new(json, "time", json_string(now));
 	json_object_set_new(json, "logins", json_integer(logins_applied(meshd->logins)));
+	json_object_set_new(json, "unrestricted_keys", logins_unrestricted(meshd->logins));
 	json_object_set_new(json, "arriving", invites_arriving(meshd));
 	json_object_set_new(json, "nats_versions", servers_versions(meshd));
 	json_object_set_new(json, "store", watch_status(meshd));

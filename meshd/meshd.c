@@ -163,6 +163,7 @@ void meshd_free(struct meshd *meshd)
 	mesh_free(meshd->mesh);
 	revoked_free(meshd->revoked);
 	usage_free(meshd);
+	manifests_free(meshd);
 	compact_free(meshd);
 	accept_free(meshd);
 	lost_free(meshd);

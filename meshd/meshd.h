@@ -93,6 +93,11 @@ void compact_serve_reclaim(struct bus_call *call, void *request, void *userdata)
 void compact_mirrors(struct meshd *meshd);
 void compact_free(struct meshd *meshd);
 
+/* --- manifests.c: store.manifest */
+
+void manifests_serve(struct bus_call *call, void *request, void *userdata);
+void manifests_free(struct meshd *meshd);
+
 /* --- accept.c: store.accept */
 
 struct accepting;
@@ -268,6 +273,7 @@ struct meshd {
 	uint64_t lowered_since;	    /* CLOCK_BOOTTIME when a limit was first found too low, or 0 */
 	bool started;		    /* the bootstrap has completed at least once */
 
+	LIST_HEAD(, manifest_read) manifest_reads;
 	struct lease_copy lease_copy;
 	struct lost lost;
 	struct audits audits;

@@ -89,6 +89,7 @@ static int render_local(const struct meshd_config *config, const struct identity
 		.remotes = mesh ? REMOTES_FILE : NULL,
 		.seed = identity->bus_seed,
 		.keys = logins ? logins->keys : NULL,
+		.restricted = logins ? logins->restricted : NULL,
 		.tag = tag,
 	};
 

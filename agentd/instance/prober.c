@@ -410,8 +410,11 @@ static void on_http(const struct http_answer *answer, void *userdata)
 		passed(prober);
 		return;
 	}
-	why = answer->status ? xasprintf("GET %s: status %d", http->path, answer->status)
-			     : xasprintf("GET %s: %s", http->path, answer->text);
+	/* Every operator can read the reason, and a query may have a token. */
+	const int shown = (int)strcspn(http->path, "?");
+
+	why = answer->status ? xasprintf("GET %.*s: status %d", shown, http->path, answer->status)
+			     : xasprintf("GET %.*s: %s", shown, http->path, answer->text);
 	missed(prober, why);
 }
 

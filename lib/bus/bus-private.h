@@ -56,6 +56,11 @@ struct bus {
 	bool asked_change;	 /* see bus_asked_change() */
 	char *user;		 /* the authenticated user, or NULL */
 	char *inbox;		 /* this connection's private inbox prefix */
+	bool uses_key;		 /* see bus_uses_key() */
+	/* For the replies with manifests. It exists only while requests for them are pending,
+	 * because it also gets those of other operators; see bus_stream_inbox(). */
+	struct bus_subscription *manifests;
+	size_t manifests_pending;
 	uint64_t next_request;
 	uint64_t next_subscription;
 	LIST_HEAD(bus_requests, bus_request)

@@ -37,6 +37,7 @@ struct bus_request {
 	size_t size;
 	bool idempotent;
 	bool in_gap;
+	bool gets_manifest; /* it counts in `manifests_pending` */
 	TAILQ_ENTRY(bus_request) gap_link;
 	uint64_t sent_usec;	 /* 0: it was sent again, so its answer measures nothing */
 	uint64_t allowance_usec; /* what the time limit has grown by */
@@ -53,6 +54,34 @@ static const struct deadline *deadline_of(const struct bus_request *request)
 static bool repeats_until_deadline(const struct bus_request *request)
 {
 	return request->extension && request->extension->deadline.idempotent;
+}
+
+/* `last` is the last token. The caller owns the result. */
+static char *manifests_inbox(const struct bus *bus, const char *last)
+{
+	return xasprintf("%.*s.%s", (int)(strrchr(bus->inbox, '.') - bus->inbox), bus->inbox, last);
+}
+
+static char *reply_subject(const struct bus_request *request)
+{
+	return request->gets_manifest ? manifests_inbox(request->bus, request->token)
+				      : xasprintf("%s.%s", request->bus->inbox, request->token);
+}
+
+/* A subscription fails only without a connection, in which case the request fails too. */
+static void choose_inbox(struct bus_request *request)
+{
+	struct bus *bus = request->bus;
+	_cleanup_free_ char *all = nullptr;
+
+	if (!streq(bus->user, USER_OPERATOR) ||
+	    !strstr(request->subject, ".STREAM.MSG.GET." STREAM_MANIFESTS))
+		return;
+	request->gets_manifest = true;
+	bus->manifests_pending++;
+	all = manifests_inbox(bus, "*");
+	if (!bus->manifests)
+		bus_subscribe(bus, all, bus_requests_on_reply, bus, &bus->manifests);
 }
 
 static void end_extension(struct bus_request *request)
@@ -80,6 +109,8 @@ void bus_request_cancel(struct bus_request *request)
 	LIST_REMOVE(request, link);
 	if (request->in_gap)
 		TAILQ_REMOVE(&request->bus->in_gap, request, gap_link);
+	if (request->gets_manifest && --request->bus->manifests_pending == 0)
+		bus_subscription_free(steal(request->bus->manifests));
 	timer_free(request->timer);
 	timer_free(request->resend);
 	free(request->subject);
@@ -110,7 +141,7 @@ static int publish(const struct bus_request *request, const struct bus_headers *
 
 	if (request->signed_)
 		return signed_message_send(bus, request->signed_);
-	reply = xasprintf("%s.%s", bus->inbox, request->token);
+	reply = reply_subject(request);
 	deadline = bus_deadline_add_header(deadline_of(request), &own);
 	return bus_publish(bus, request->subject, reply, deadline ? &own : given, data, size);
 }
@@ -300,6 +331,7 @@ static struct bus_request *request_new(struct bus *bus, const char *subject, uin
 	request->userdata = userdata;
 	request->timer = timer_new(bus->loop, on_request_timer, request);
 	LIST_INSERT_HEAD(requests_of(bus, request->token), request, link);
+	choose_inbox(request);
 	return request;
 }
 
@@ -307,7 +339,7 @@ static void request_send(struct bus_request *request, const struct bus_headers *
 			 const void *data, size_t size)
 {
 	struct bus *bus = request->bus;
-	_cleanup_free_ char *reply = xasprintf("%s.%s", bus->inbox, request->token);
+	_cleanup_free_ char *reply = reply_subject(request);
 	int r;
 
 	if (!headers && bus->resends)
@@ -363,4 +395,14 @@ char *bus_inbox(struct bus *bus)
 	/* The subject has one more token than a reply subject, so the subscription for replies does
 	 * not match it. */
 	return xasprintf("%s.x.%s", bus->inbox, token);
+}
+
+char *bus_stream_inbox(struct bus *bus, const char *stream)
+{
+	char token[TOKEN_LENGTH + 1];
+
+	if (!streq(bus->user, USER_OPERATOR) || !streq(stream, STREAM_MANIFESTS))
+		return bus_inbox(bus);
+	token_make(token);
+	return manifests_inbox(bus, token);
 }

@@ -143,6 +143,11 @@ sd_event *bus_loop(const struct bus *bus)
 	return bus->loop;
 }
 
+bool bus_uses_key(const struct bus *bus)
+{
+	return bus->uses_key;
+}
+
 void bus_watch_state(struct bus *bus, bus_state_fn fn, void *userdata)
 {
 	struct bus_watcher *watcher = NULL;
@@ -289,6 +294,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->machine = xstrdup(server ?: "unknown");
 	bus->local_prefix = xasprintf(SUBJECT_PREFIX "%s.", server ? server : "");
 	bus->resends = options->resends;
+	bus->uses_key = options->key != nullptr;
 	bus->sealer = sealer_new(server ? server : "local");
 	bus->inbox = sealer_inbox(bus->sealer, options->user ? options->user : "anyone");
 	wildcard = xasprintf("%s.*", bus->inbox);

@@ -81,6 +81,12 @@ void bus_watch_state(struct bus *bus, bus_state_fn fn, void *userdata);
 void bus_unwatch_state(struct bus *bus, const void *userdata);
 /* A new subject under the private inbox prefix; owned by the caller. */
 char *bus_inbox(struct bus *bus);
+/* The same for the entries of a stream. An operator gets those of PLOYZ_MANIFESTS, which are not
+ * sealed, on `_INBOX.operator.<machine>.<128 random bits>`, to which no restricted key may
+ * subscribe. */
+char *bus_stream_inbox(struct bus *bus, const char *stream);
+/* Whether the connection has signed in with an operator's key. */
+bool bus_uses_key(const struct bus *bus);
 /* Blocks for at most `usec` until all published messages have reached the server; used before a
  * program exits. Returns 0 or -ETIMEDOUT. */
 int bus_flush(struct bus *bus, uint64_t usec);

@@ -9,8 +9,10 @@
 #include "lib/model/gateway/traffic.h"
 #include "lib/model/manifest/policy.h"
 #include "lib/model/namespace/deploy.h"
+#include "lib/model/namespace/outline.h"
 #include "lib/model/namespace/takeover.h"
 #include "lib/model/namespace/volume.h"
+#include "lib/model/recovery/risk.h"
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
@@ -33,6 +35,17 @@ static bool may_branch(const struct operator_record *record, const char *ns)
 bool scope_may_copy(const struct operator_record *record, const char *ns)
 {
 	return scope_has_namespace(record, ns) || may_branch(record, ns);
+}
+
+char *scope_release_text(const struct operator_record *record, const char *subject,
+			 const char *text, size_t size)
+{
+	_cleanup_free_ char *ns = nullptr;
+
+	if (record && subject_match(SUBJECT_MANIFEST, subject, &ns, nullptr) &&
+	    scope_may_copy(record, ns))
+		return xstrndup(text, size);
+	return outline_of(text, size);
 }
 
 static const struct codec_field *field_find(const struct codec_schema *schema, const char *key)
@@ -198,6 +211,10 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	if (is_takeover(subject, request) && !(record->cluster && record->system))
 		return refuse(record, subject,
 			      "the cluster and namespace system, which a takeover needs", failure);
+	/* The deploys of a failover have the manifests of any namespace. */
+	if (subject == SUBJECT_RISK && ((const struct risk_request *)request)->deploys &&
+	    !scope_has_namespace(record, nullptr))
+		return refuse(record, subject, "every namespace, including system", failure);
 	switch (subjects[subject].scope) {
 	case SCOPE_ANY:
 		return 0;

@@ -10,6 +10,10 @@
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
 /* Whether the operator has the namespace, or may branch it. */
 bool scope_may_copy(const struct operator_record *record, const char *ns);
+/* Returns what the operator gets of the entry of PLOYZ_MANIFESTS on `subject`: its text if
+ * scope_may_copy() holds, and otherwise its outline. `record` may be NULL. The caller owns it. */
+char *scope_release_text(const struct operator_record *record, const char *subject,
+			 const char *text, size_t size);
 /* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or
  * a negative errno with `failure` set. */
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,

@@ -26,6 +26,7 @@
 #include "lib/model/namespace/deploy.h"
 #include "lib/model/namespace/lease.h"
 #include "lib/model/namespace/namespace.h"
+#include "lib/model/namespace/outline.h"
 #include "lib/model/namespace/plan.h"
 #include "lib/model/namespace/record-index.h"
 #include "lib/model/namespace/release.h"

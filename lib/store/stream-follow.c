@@ -459,7 +459,7 @@ static void create(struct stream_follow *f)
 
 	f->consumer = id_new();
 	free(f->inbox);
-	f->inbox = bus_inbox(f->bus);
+	f->inbox = bus_stream_inbox(f->bus, f->stream);
 	if (bus_subscribe(f->bus, f->inbox, on_delivery, f, &f->subscription) < 0) {
 		detach(f);
 		timer_arm(f->retry, RETRY_FIRST_USEC);

@@ -1,6 +1,8 @@
 /* Decides which keys a local bus accepts (pure). */
 #include "meshd/nats/logins.h"
 
+#include "lib/bus/scope.h"
+
 #define TAG_DIGITS 16
 
 static int check_list(const void *object, struct failure *failure)
@@ -16,6 +18,7 @@ static int check_list(const void *object, struct failure *failure)
 
 static const struct codec_field login_list_fields[] = {
 	FIELD(struct login_list, keys, CODEC_STRV),
+	FIELD(struct login_list, restricted, CODEC_STRV),
 	FIELD(struct login_list, password, CODEC_STRING),
 	FIELD_END,
 };
@@ -35,6 +38,11 @@ void login_records_take(struct login_records *records, const char *subject, cons
 {
 	_cleanup_free_ char *name = NULL;
 
+	if (subject_match(SUBJECT_MEMBER, subject, NULL, NULL) ||
+	    subject_match(SUBJECT_MACHINE_FACTS, subject, NULL, NULL))
+		keyring_take(&records->versions, &(struct stream_entry){ .subject = subject,
+									 .data = data ?: "",
+									 .size = data ? size : 0 });
 	if (subject_match(SUBJECT_MEMBER, subject, &name, NULL)) {
 		strv_push_unique(&records->machines, steal(name));
 	} else if (subject_match(SUBJECT_OPERATOR, subject, &name, NULL)) {
@@ -54,6 +62,7 @@ void login_records_clear(struct login_records *records)
 		operator_record_free(i->value);
 	map_clear(&records->operators, NULL);
 	strv_free(records->machines);
+	keyring_clear(&records->versions);
 	password_change_free(records->change);
 }
 
@@ -69,17 +78,28 @@ static bool is_listed(const struct login_records *records, const struct map_item
 	return !strv_contains(records->machines, operator_->key);
 }
 
+/* A ployzctl of version 0.5.0 cannot deploy with a restricted key, so no key is restricted before
+ * the end of an upgrade. */
 struct login_list *login_list_of(const struct login_records *records, const char *machine)
 {
+	_cleanup_(strv_freep) char **older = keyring_older_members(&records->versions);
 	struct login_list *list = codec_new(&login_list_schema);
 
 	if (records->change && strv_contains(records->change->machines, machine))
 		list->password = xstrdup(records->change->nonce);
-	for (struct map_item *i = NULL; (i = map_next(&records->operators, i));)
-		if (operator_key(i->value) && is_listed(records, i, machine, list->password))
-			strv_push_unique(&list->keys, nkey_of_operator(operator_key(i->value)));
+	for (struct map_item *i = NULL; (i = map_next(&records->operators, i));) {
+		const char *key = operator_key(i->value);
+
+		if (!key || !is_listed(records, i, machine, list->password))
+			continue;
+		strv_push_unique(&list->keys, nkey_of_operator(key));
+		if (!older && !scope_has_namespace(i->value, nullptr))
+			strv_push_unique(&list->restricted, nkey_of_operator(key));
+	}
 	if (list->keys)
 		strv_sort(list->keys);
+	if (list->restricted)
+		strv_sort(list->restricted);
 	return list;
 }
 

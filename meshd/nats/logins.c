@@ -135,6 +135,16 @@ int64_t logins_applied(const struct logins *logins)
 	return logins->applied;
 }
 
+json_t *logins_unrestricted(const struct logins *logins)
+{
+	json_t *keys = json_array();
+
+	for (char **key = logins->wanted ? logins->wanted->keys : nullptr; key && *key; key++)
+		if (!strv_contains(logins->wanted->restricted, *key))
+			json_array_append_new(keys, json_string(*key));
+	return keys;
+}
+
 void logins_check(const struct logins *logins, struct problem_list *list)
 {
 	if (logins->overdue)

@@ -3,6 +3,7 @@
 #ifndef PLOYZ_MESHD_LOGINS_H
 #define PLOYZ_MESHD_LOGINS_H
 
+#include "lib/store/keyring.h"
 #include "meshd/nats/nats.h"
 
 /* Among the credentials, it is the list in force. In REMOTES_DIRECTORY, it is meshd's request. */
@@ -11,7 +12,8 @@
 /* --- login-list.c (pure) */
 
 struct login_list {
-	char **keys;	/* public nkeys, sorted */
+	char **keys;	   /* public nkeys, sorted */
+	char **restricted; /* those of them that may not read PLOYZ_MANIFESTS, sorted */
 	char *password; /* the nonce of the last struct password_change for this machine, or NULL */
 };
 DEFINE_MODEL(login_list);
@@ -19,6 +21,7 @@ struct login_records {
 	struct map operators;		/* name → struct operator_record */
 	char **machines;		/* the ids of all members, also of removed ones */
 	struct password_change *change; /* NULL: there is none */
+	struct keyring versions;	/* only the members and their facts */
 };
 /* Ignores other subjects. `data` is NULL for an entry that is gone. */
 void login_records_take(struct login_records *records, const char *subject, const char *data,
@@ -47,6 +50,8 @@ void logins_judged(struct logins *logins);
 void logins_observe(struct logins *logins, const char *tag);
 /* Returns the sequence of the log up to which the bus is known to have the records. */
 int64_t logins_applied(const struct logins *logins);
+/* Returns the nkeys that may read PLOYZ_MANIFESTS, as a new reference. */
+json_t *logins_unrestricted(const struct logins *logins);
 void logins_check(const struct logins *logins, struct problem_list *list);
 
 #endif

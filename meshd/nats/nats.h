@@ -37,6 +37,8 @@ extern const char *const permission_users[];
 /* Returns the permissions of a user of this machine's local bus: its endpoints, the requests that
  * it may send, the subjects that it appends to and the streams that it reads. */
 void permissions_local(const char *user, const char *machine, struct permissions *ret);
+/* Returns those of USER_OPERATOR, without any way to an entry of PLOYZ_MANIFESTS. */
+void permissions_restricted(const char *machine, struct permissions *ret);
 /* Returns the permissions of a machine's leaf link at the store: the union of its users'
  * permissions, restricted to that machine. */
 void permissions_leaf(const char *machine, struct permissions *ret);
@@ -96,7 +98,8 @@ struct render_bus {
 	const char *remotes; /* instead of `stores`: relative path of a file from render_remotes */
 	const char *seed;    /* nkey seed for authenticating to the stores */
 	char *const *keys;   /* nkeys that sign in with the permissions of USER_OPERATOR */
-	const char *tag;     /* by which meshd recognises this configuration; may be NULL */
+	char *const *restricted; /* those of them that get permissions_restricted() instead */
+	const char *tag;	 /* by which meshd recognises this configuration; may be NULL */
 };
 struct leaf {
 	const char *machine;

@@ -28,10 +28,10 @@ static const char letters[STREAMS_COUNT + 1] = {
 };
 
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
- * them. Secrets are sealed, and are read by leased, certd, timerd and operators. meshd reads both
- * only to count their sizes, and to find the entries that the store has lost. A consumer can
- * deliver to subjects on which its creator may not publish, so users may create consumers only
- * where reading single entries is not enough. */
+ * them; see also permissions_restricted(). Secrets are sealed, and are read by leased, certd,
+ * timerd and operators. meshd reads both to count their sizes, and to find the entries that the
+ * store has lost. A consumer can deliver to subjects on which its creator may not publish, so users
+ * may create consumers only where reading single entries is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
@@ -295,6 +295,24 @@ void permissions_local(const char *name, const char *machine, struct permissions
 		strv_push_unique(&ret->publish, xstrdup("$JS.SNAPSHOT.RESTORE.>"));
 	}
 	add_mirrors(&ret->publish, user, machine);
+}
+
+/* The key keeps STREAM.INFO, which shows no entry. Its inboxes have at least five tokens, so it
+ * cannot subscribe to those of bus_stream_inbox(). A `deny` would not do that: nats-server 2.10
+ * applies it only to the wildcards that cover all of the denied subject. */
+void permissions_restricted(const char *machine, struct permissions *ret)
+{
+	_cleanup_(permissions_clear) struct permissions all;
+
+	permissions_local(USER_OPERATOR, machine, &all);
+	*ret = (struct permissions){ 0 };
+	for (char **subject = all.publish; *subject; subject++)
+		if (!strstr(*subject, STREAM_MANIFESTS) || strstr(*subject, ".STREAM.INFO."))
+			strv_push(&ret->publish, xstrdup(*subject));
+	strv_push(&ret->subscribe, xasprintf("_INBOX." USER_OPERATOR ".%s.*.>", machine));
+	for (char **subject = all.subscribe; *subject; subject++)
+		if (!str_starts(*subject, "_INBOX."))
+			strv_push(&ret->subscribe, xstrdup(*subject));
 }
 
 /* nats-server 2.15 enforces these permissions; 2.10 sends them to the other end of the link and

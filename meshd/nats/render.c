@@ -197,11 +197,13 @@ static void readers(struct strbuf *out, const char *password)
 
 static void key_users(struct strbuf *out, const struct render_bus *bus)
 {
-	_cleanup_(permissions_clear) struct permissions may = { 0 };
+	_cleanup_(permissions_clear) struct permissions may = { 0 }, less = { 0 };
 
 	permissions_local(USER_OPERATOR, bus->machine, &may);
+	permissions_restricted(bus->machine, &less);
 	for (char *const *key = bus->keys; key && *key; key++)
-		user(out, &(struct sign_in){ .key = *key }, "STANDARD", &may);
+		user(out, &(struct sign_in){ .key = *key }, "STANDARD",
+		     strv_contains(bus->restricted, *key) ? &less : &may);
 }
 
 char *render_bus(const struct render_bus *bus)

@@ -152,6 +152,11 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 		answer->entry = entry_copy(entry);
 }
 
+static void on_served(const struct failure *failure, void *answer, void *userdata)
+{
+	manifests_deliver(failure, answer, on_entry, userdata);
+}
+
 void answers_ask_entry(struct ployzctl *ctl, struct answers *answers,
 		       const struct entry_query *query)
 {
@@ -159,7 +164,9 @@ void answers_ask_entry(struct ployzctl *ctl, struct answers *answers,
 	const char *domain = query->domain ? query->domain : STORE_DOMAIN;
 	const uint64_t usec = query->timeout_usec ? query->timeout_usec : REQUEST_USEC;
 
-	if (!query->subject)
+	if (ctl->is_restricted && streq(query->stream, STREAM_MANIFESTS))
+		manifests_ask(ctl, query, on_served, asking, &asking->request);
+	else if (!query->subject)
 		stream_at(ctl->bus, domain, query->stream, query->sequence, usec, on_entry, asking,
 			  &asking->request);
 	else if (query->sequence)

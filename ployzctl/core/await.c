@@ -188,12 +188,24 @@ int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count)
 
 /* --- single entries */
 
+bool await_restriction(struct ployzctl *ctl)
+{
+	_cleanup_json_ json_t *status = nullptr;
+
+	if (bus_uses_key(ctl->bus) && boot_now_usec() >= ctl->access_until_usec &&
+	    await_status(ctl, ctl->local, "meshd", REQUEST_USEC, &status) == 0)
+		manifests_take_status(ctl, status);
+	return ctl->is_restricted;
+}
+
 int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,
 		    struct stream_entry **ret, struct failure *failure)
 {
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 	int r;
 
+	if (streq(query->stream, STREAM_MANIFESTS))
+		await_restriction(ctl);
 	answers_ask_entry(ctl, &answers, query);
 	r = await_only_answer(ctl, &answers, failure);
 	*ret = steal(answers.items[0].entry);
@@ -235,6 +247,8 @@ int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, u
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 
 	memset(ret, 0, sizeof(void *));
+	if (streq(stream, STREAM_MANIFESTS))
+		await_restriction(ctl);
 	answers_ask_entry(ctl, &answers, &query);
 	if (await_answers(ctl, &answers) < 0)
 		return -EINTR;
@@ -396,6 +410,26 @@ int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *f
 	_cleanup_(scanning_freep) struct scanning *scanning = scanning_new(ctl, scan);
 
 	return await_scanning(scanning, failure);
+}
+
+int await_releases(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure)
+{
+	struct entry_query query = { .domain = scan->domain,
+				     .stream = STREAM_MANIFESTS,
+				     .subject = scan->filters[0],
+				     .sequence = 1 };
+
+	if (!await_restriction(ctl))
+		return await_scan(ctl, scan, failure);
+	for (;;) {
+		_cleanup_free_ struct stream_entry *entry = nullptr;
+		const int r = await_raw_entry(ctl, &query, &entry, failure);
+
+		if (!entry)
+			return r;
+		scan->take(entry, scan->target);
+		query.sequence = entry->sequence + 1;
+	}
 }
 
 struct record_target {

@@ -6,6 +6,7 @@
 #ifndef PLOYZ_PLOYZCTL_AWAIT_H
 #define PLOYZ_PLOYZCTL_AWAIT_H
 
+#include "lib/model/namespace/outline.h"
 #include "lib/ployz.h"
 
 struct ployzctl;
@@ -63,6 +64,8 @@ void answers_ask_status(struct ployzctl *ctl, struct answers *answers, const cha
 /* For a subject outside subjects.def. */
 void answers_ask_json(struct ployzctl *ctl, struct answers *answers, const char *subject,
 		      const char *body, uint64_t timeout_usec);
+/* For PLOYZ_MANIFESTS, it needs a sequence, and an earlier await_restriction(). The entry may
+ * be an outline. */
 void answers_ask_entry(struct ployzctl *ctl, struct answers *answers,
 		       const struct entry_query *query);
 /* Cancels the pending requests, and frees the answers. */
@@ -94,6 +97,8 @@ int await_pause(struct ployzctl *ctl, uint64_t usec);
 int await_condition(struct ployzctl *ctl, bool (*holds)(const void *userdata), const void *userdata,
 		    uint64_t end_usec);
 
+/* Whether the bus keeps the session's key from PLOYZ_MANIFESTS. It asks meshd if need be. */
+bool await_restriction(struct ployzctl *ctl);
 /* Sets *ret to the entry, which the caller frees with free(), or to NULL if there is none. */
 int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,
 		    struct stream_entry **ret, struct failure *failure);
@@ -121,6 +126,8 @@ struct stream_scan {
 	int64_t generation;
 };
 int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure);
+/* The same for all releases on one subject, also with a restricted key. */
+int await_releases(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure);
 /* The two halves of await_scan(), for scans that run at the same time. `scan` is borrowed. */
 struct scanning;
 struct scanning *scanning_new(struct ployzctl *ctl, struct stream_scan *scan);
@@ -169,5 +176,18 @@ int await_end(struct ployzctl *ctl);
  * stay quick. A time limit below REQUEST_USEC marks an answer that the verb can do without. */
 struct deadline answers_deadline(const struct ployzctl *ctl, enum subject_id subject,
 				 uint64_t timeout_usec);
+
+/* --- manifests.c: a restricted key gets the entries of PLOYZ_MANIFESTS from meshd */
+
+/* Takes the status of the local meshd, or NULL if it has not answered. */
+void manifests_take_status(struct ployzctl *ctl, const json_t *status);
+/* `fn` passes its answer to manifests_deliver(), which calls back as stream_at() does. */
+void manifests_ask(struct ployzctl *ctl, const struct entry_query *query, bus_answer_fn fn,
+		   void *userdata, struct bus_request **ret);
+void manifests_deliver(const struct failure *failure, const struct manifest_entry *answer,
+		       stream_entry_fn fn, void *userdata);
+/* Returns -EACCES with `failure` if the release, which may be NULL, is an outline. */
+int manifests_check_whole(const struct ployzctl *ctl, const struct release *release,
+			  struct failure *failure);
 
 #endif

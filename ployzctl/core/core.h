@@ -101,9 +101,12 @@ struct ployzctl {
 	bool signalled;	       /* SIGINT or SIGTERM was received */
 	loop_fn interrupted;   /* handler of SIGINT and SIGTERM; NULL: the session ends */
 	void *interrupted_data;
-	bool moves;	   /* the verb calls session_move() after the loss of its host */
-	bool in_steps;	   /* see screen_result() */
-	char **next_steps; /* see screen_next() */
+	bool moves;		    /* the verb calls session_move() after the loss of its host */
+	bool in_steps;		    /* see screen_result() */
+	char **next_steps;	    /* see screen_next() */
+	bool is_restricted;	    /* the last result of await_restriction() */
+	uint64_t access_until_usec; /* CLOCK_BOOTTIME; until then, that result is not checked again
+				     */
 };
 
 /* --- arguments.c */
@@ -202,7 +205,7 @@ int session_sign_in(const struct ployzctl *ctl, sd_event *loop, struct bus **ret
 
 /* --- new-commands.c */
 struct new_command {
-	const char *name; /* of the verb */
+	const char *name;   /* of the verb */
 	const char *option; /* the key of one of the verb's own options; NULL: the verb is new */
 };
 extern const struct new_command new_commands[]; /* ends with a row without a name */

@@ -124,7 +124,7 @@ void older_manifest(json_t *head, const json_t *release)
 	json_t *manifest = json_object_get(release, "manifest"), *service;
 	const char *name;
 
-	if (!is_release_of(head, release))
+	if (!is_release_of(head, release) || json_object_get(release, "is_outline"))
 		return;
 	/* With both spellings, the manifest could not be deployed. */
 	json_object_foreach (json_object_get(manifest, "services"), name, service)

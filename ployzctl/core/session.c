@@ -348,6 +348,8 @@ static int check_migration(struct ployzctl *ctl, struct answers *answers)
 		if (await_answers(ctl, answers) < 0)
 			return await_report(ctl, NULL);
 		status = answers->count ? answers->items[0].status : NULL;
+		if (status)
+			manifests_take_status(ctl, status);
 		if (json_unpack(status, "{s:{s:b, s?b, s:s, s:s}}", "quorum", "paused", &paused,
 				"changing", &changing, "error", &message, "hint", &hint) < 0 ||
 		    !paused)
@@ -452,6 +454,7 @@ int session_move(struct ployzctl *ctl)
 	bus_free(steal(ctl->bus));
 	ctl->ended = false;
 	ctl->exit_code = 0;
+	ctl->access_until_usec = 0;
 	return session_connect(ctl);
 }
 

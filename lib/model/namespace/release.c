@@ -22,6 +22,8 @@ static const struct codec_field release_fields[] = {
 		   .note = "10 revisions before it, for a rollback"),
 	FIELD(struct release, at, CODEC_STRING),
 	FIELD(struct release, nonce, CODEC_STRING, .note = "identifies this write"),
+	FIELD(struct release, is_outline, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "only in an answer: the manifest lacks its values and files"),
 	FIELD_END,
 };
 

@@ -21,8 +21,9 @@ struct release {
 	 * HEAD_EARLIER_MAX, so older ones are found from release to release. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;
-	char *at;    /* RFC 3339 */
-	char *nonce; /* identifies this write */
+	char *at;	 /* RFC 3339 */
+	char *nonce;	 /* identifies this write */
+	bool is_outline; /* it lacks the values and files, and is never stored; see outline.h */
 };
 DEFINE_MODEL(release);
 

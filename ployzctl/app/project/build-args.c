@@ -1,4 +1,4 @@
-/* Hashes the arguments of builds. Every operator may read a manifest, and an argument may be a
+/* Hashes the arguments of builds. A read-only key may read a manifest, and an argument may be a
  * password, so the hash is slow. */
 #include "lib/model/rules/build-values.h"
 #include "ployzctl/app/images/images.h"

@@ -50,7 +50,8 @@ static int read_release(struct project *project)
 		return 0;
 	project->release_is_read = true;
 	if (await_entry(project->ctl, STREAM_MANIFESTS, NULL, (uint64_t)project->head->release,
-			&release_schema, &project->release, &failure) < 0)
+			&release_schema, &project->release, &failure) < 0 ||
+	    manifests_check_whole(project->ctl, project->release, &failure) < 0)
 		return await_report(project->ctl, &failure);
 	hash = project->release ? release_manifest_hash(project->release) : NULL;
 	if (!streq(hash, project->head->hash))

@@ -329,8 +329,8 @@ void compose_warn_outside(struct compose *c, const struct node *at, const char *
 		return;
 	compose_warn(
 		c, at,
-		"%s is outside the project, and is copied into the manifest, which every operator "
-		"can read; if it is confidential, use `secrets`",
+		"%s is outside the project, and is copied into the manifest, which the operators "
+		"of the namespace can read; if it is confidential, use `secrets`",
 		end);
 }
 

@@ -265,6 +265,9 @@ struct filling {
 /* Reads the committed release of a head. `what` completes "cannot". */
 int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
 		    struct release **ret);
+/* The same, but the result is an outline if the key may not read the namespace. */
+int filling_outline(struct ployzctl *ctl, const struct head *head, const char *what,
+		    struct release **ret);
 /* Makes the task deploy the committed revision of a namespace. */
 int filling_redeploy(struct filling *filling, const struct inventory *inventory, const char *ns,
 		     const char *what);

@@ -1,7 +1,7 @@
 /* Prepares a deploy of a committed revision, which may give volumes other data. */
 #include "ployzctl/client/copies/copies.h"
 
-int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
+int filling_outline(struct ployzctl *ctl, const struct head *head, const char *what,
 		    struct release **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -22,6 +22,18 @@ int filling_release(struct ployzctl *ctl, const struct head *head, const char *w
 				      what, head->ns);
 	*ret = steal(release);
 	return 0;
+}
+
+int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
+		    struct release **ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const int code = filling_outline(ctl, head, what, ret);
+
+	if (code || manifests_check_whole(ctl, *ret, &failure) == 0)
+		return code;
+	release_free(steal(*ret));
+	return await_report(ctl, &failure);
 }
 
 int filling_redeploy(struct filling *filling, const struct inventory *inventory, const char *ns,

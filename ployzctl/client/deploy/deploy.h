@@ -283,6 +283,7 @@ void stored_releases_clear(struct stored_releases *releases);
 struct revisions {
 	struct revision items[2];
 	struct revision_list list;
+	bool takes_outlines; /* set by the caller; otherwise the key needs the namespace's scope */
 };
 /* Reads up to two revisions of a namespace with their releases, in the given order, from the store
  * or else from the local mirrors. The caller clears `ret` in every case. Returns like

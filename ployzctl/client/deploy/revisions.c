@@ -181,7 +181,7 @@ int revision_list_extend(struct ployzctl *ctl, const char *domain, const char *n
 				    .take = take_release,
 				    .target = ret };
 	const int64_t first = list->count ? list->rows[0].number : 0;
-	const int r = await_scan(ctl, &scan, failure);
+	const int r = await_releases(ctl, &scan, failure);
 
 	/* The rows are read from the end, where new ones do not shift them. */
 	for (size_t read = 0; r == 0 && read < list->count; read++) {
@@ -266,6 +266,8 @@ static int read_from(struct ployzctl *ctl, const char *domain, const char *ns,
 		r = find_revision(&ret->list, ns, wanted[i], &ret->items[i], failure);
 	for (size_t i = 0; r == 0 && i < count; i++)
 		r = read_release(ctl, domain, ns, &ret->items[i], failure);
+	for (size_t i = 0; r == 0 && i < count && !ret->takes_outlines; i++)
+		r = manifests_check_whole(ctl, ret->items[i].content, failure);
 	return r;
 }
 

@@ -173,6 +173,7 @@ static void ask_releases(struct workload *workload)
 {
 	const struct snapshot *snapshot = workload->snapshot;
 
+	await_restriction(workload->ctl);
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
 		const struct entry_query query = { .domain =

@@ -141,7 +141,8 @@ static void print_added(const struct operator_task *task, const struct operator_
 			      "  context  %s (contains the private key; share only with %s)",
 			      task->path, record->name);
 	if (task->private_key && task->no_password && !task->ctl->options.json)
-		terminal_line(stdout, "  needs    ployzctl 0.3.0 or later");
+		terminal_line(stdout, "  needs    ployzctl %s or later",
+			      scope_has_namespace(record, NULL) ? "0.3.0" : "0.6.0");
 	if (task->private_key)
 		warn_of_machine(task->ctl, record->name);
 }

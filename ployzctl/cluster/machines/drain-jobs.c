@@ -260,6 +260,11 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 		      job, &job->request);
 }
 
+static void on_served(const struct failure *failure, void *answer, void *userdata)
+{
+	manifests_deliver(failure, answer, on_release, userdata);
+}
+
 static bool has_work(const struct relocation *relocation, const struct head *head)
 {
 	if (!head->release && !head->n_services)
@@ -283,6 +288,11 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		job->may_attach = false;
 		job->deploy = xstrdup(head->open->deploy);
 		watch(job, NULL);
+	} else if (drain->ctl->is_restricted) {
+		job->head = steal(head);
+		manifests_ask(drain->ctl,
+			      &(struct entry_query){ .sequence = (uint64_t)job->head->release },
+			      on_served, job, &job->request);
 	} else {
 		job->head = steal(head);
 		stream_at(drain->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS,
@@ -476,6 +486,7 @@ static int dispatch(struct drain *drain, size_t at_once, bool moves)
 	const uint64_t began_usec = boot_now_usec();
 	int r = 0;
 
+	await_restriction(ctl); /* for on_head(), which must not block */
 	ctl->interrupted = on_interrupted;
 	ctl->interrupted_data = drain;
 	while (r >= 0 && !ctl->signalled) {

@@ -86,7 +86,7 @@ static int promote(struct ployzctl *ctl, const struct command *command, struct w
 				      "cannot %s: the branch has changed during the wait", what);
 	if (!*first)
 		*first = xstrdup(at->head->deploy);
-	code = filling_release(ctl, at->head, what, &branch)
+	code = filling_outline(ctl, at->head, what, &branch)
 		       ?: filling_redeploy(&filling, &inventory, source, what)
 		       ?: check_builds(filling.release->manifest, branch->manifest, what);
 	if (code)

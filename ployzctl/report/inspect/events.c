@@ -276,7 +276,11 @@ static void attach(void *userdata)
 			.once = !events->options.follow,
 		};
 
-		source->follow = stream_follow_new(events->ctl->bus, &options, &ops, source);
+		source->live =
+			events->ctl->is_restricted && streq(source->stream, STREAM_MANIFESTS);
+		if (!source->live)
+			source->follow =
+				stream_follow_new(events->ctl->bus, &options, &ops, source);
 	}
 }
 
@@ -314,6 +318,7 @@ static int read_log(struct events *events)
 		events->sources[i] = (struct source){ .events = events,
 						      .stream = streams[i].stream,
 						      .name = streams[i].name };
+	await_restriction(ctl);
 	events->reattach = deferred_new(ctl->loop, attach, events);
 	attach(events);
 	code = await_entries(events);

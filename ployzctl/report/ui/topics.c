@@ -142,7 +142,7 @@ static json_t *service_layout(const struct service *service)
 static int gather_layout(struct ployzctl *ctl, char *const *arguments, json_t **ret,
 			 struct failure *failure)
 {
-	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	_cleanup_(revisions_clear) struct revisions revisions = { .takes_outlines = true };
 	const int r = revisions_read(ctl, arguments[0], &(int64_t){ REVISION_CURRENT }, 1,
 				     &revisions, failure);
 	const struct release *release = revisions.items[0].content;

@@ -199,7 +199,7 @@ verb 'image prune' 'the cluster' --yes
 verb 'machine endpoint' 'the cluster' m2 192.0.2.1
 verb metrics works
 verb migrate 'namespace pay' pay/web --to m2 --yes
-verb 'ns manifest' works pay
+verb 'ns manifest' 'namespace pay' pay
 verb 'offsite backup' 'every namespace' pay
 verb 'offsite set' 'every namespace' "$work/repository" --recovery-file "$work/eve.recovery"
 should ctl secret set system/ployz-offsite --file "$work/value"

@@ -91,6 +91,7 @@ timerd.alert.test - {"name":"a","removed":true}
 timerd.offsite.record - {"state":{"run":"a"}}
 timerd.offsite.task - {"id":"a"}
 meshd.store.usage all {}
+meshd.store.manifest all {"sequence":1}
 meshd.store.compact - {"keep":1}
 meshd.store.accept - {}
 meshd.store.repair - {}

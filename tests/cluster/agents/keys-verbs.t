@@ -42,11 +42,11 @@ reader plan -f $work/next.yaml
 all ns-ls
 all ns-show shop
 all ns-history shop
-all ns-manifest shop
+reader,brancher ns-manifest shop
 all ns-policy shop
 - ns-policy shop instances=1
 - ns-rm shop --volumes --yes
-all diff shop 1
+reader,brancher diff shop 1
 all deploy-ls
 all deploy-show $deploy
 - deploy-attach $deploy

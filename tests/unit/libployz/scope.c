@@ -52,6 +52,7 @@ static const struct {
 	{ SUBJECT_DEPLOY, TAKEOVER("system"), "root" },
 	{ SUBJECT_AGENT_PROJECT, "{\"namespace\":\"shop\",\"check\":true}", "root" },
 	{ SUBJECT_PLAN, "{\"manifest\":{\"namespace\":\"system\",\"services\":{}}}", "root sys" },
+	{ SUBJECT_RISK, "{\"deploys\":true}", "root" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"blog\"}", "root every shop" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"system\"}", "root sys" },
 	{ SUBJECT_AGENT_REBIND,
