@@ -18,7 +18,7 @@ jobs:
       options: --privileged --init --cgroupns host --volume /var/tmp
     steps:
       - run: apt-get update && apt-get install -y git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make check
@@ -30,7 +30,7 @@ jobs:
       options: --privileged --init --volume /var/tmp
     steps:
       - run: apt-get update && apt-get install -y git make gpg gpg-agent
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Make the release
@@ -56,7 +56,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: actions/download-artifact@v4
         with: {name: dist, path: dist}
       - run: sudo tests/hosts/install/this-host dist

@@ -14,18 +14,17 @@ jobs:
     # A pull request from a fork is skipped, because it gets no secrets.
     if: github.event_name == 'push' || github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
-    environment: ${{ github.event_name == 'push' && 'production' || 'preview' }}
     env:
       PREVIEW: pr-${{ github.event.number }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         if: github.event.action != 'closed'
         with: {persist-credentials: false}
 
       # The keys stay outside the checkout, so that no build copies them.
       - name: Connect
         env:
-          PLOYZ_KEY: ${{ secrets.PLOYZ_KEY }}
+          PLOYZ_KEY: ${{ secrets[github.event_name == 'push' && 'PLOYZ_PRODUCTION_KEY' || 'PLOYZ_PREVIEW_KEY'] }}
           SSH_KEY: ${{ secrets.SSH_KEY }}
           KNOWN_HOSTS: ${{ vars.KNOWN_HOSTS }}
           HOSTS: ${{ vars.PLOYZ_HOSTS }}
@@ -44,7 +43,7 @@ jobs:
       - name: Deploy
         if: github.event_name == 'push'
         run: |
-          ployzctl deploy --keep-variables
+          ployzctl deploy
 
       - name: Preview
         if: github.event_name == 'pull_request' && github.event.action != 'closed'
@@ -55,7 +54,7 @@ jobs:
           ployzctl ns ls | grep -q "^$PREVIEW " ||
             ployzctl branch shop "$PREVIEW" --host "shop.example.com=$PREVIEW.preview.example.com" \
               --replicas 1 --internal --auth ~/logins --tls --expire 7d --yes
-          ployzctl deploy --namespace "$PREVIEW" --keep-variables
+          ployzctl deploy --namespace "$PREVIEW"
 
       - name: Remove the preview
         if: github.event.action == 'closed'
