@@ -188,7 +188,7 @@ $(BUILD)/tests/unit/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,
 # These tests fake the steps that `failover` calls.
 $(addprefix $(BUILD)/tests/unit/ployzctl/failover-,deploy machines): LDFLAGS += -Wl,--allow-multiple-definition
 # These tests fake the session and the daemons.
-$(addprefix $(BUILD)/tests/unit/ployzctl/,branch-verbs protect-steps): LDFLAGS += -Wl,--allow-multiple-definition
+$(addprefix $(BUILD)/tests/unit/ployzctl/,branch-verbs protect-steps variable-verbs): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the store.
 $(BUILD)/tests/unit/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
 

@@ -181,6 +181,20 @@ static void check_keys(const struct manifest *manifest, struct failure *failure)
 		failure_prefix(failure, "manifest");
 }
 
+/* A version that does not exist fails the rollout like one in any other manifest. */
+static void keep_versions(const struct rollout *r)
+{
+	const struct pairs *versions = &r->request->versions;
+
+	for (size_t i = 0; operation_has(r->request->verb, TRAIT_GOES_BACK) && i < versions->count;
+	     i++) {
+		int64_t version = INT64_MAX;
+
+		int_parse(versions->items[i].value, 1, INT64_MAX, &version);
+		secret_pin(r->manifest, versions->items[i].key, version);
+	}
+}
+
 static enum phase_result take_release(struct rollout *r, int64_t to)
 {
 	const struct store_entry *entry = r->read.n_entries ? &r->read.entries[0] : NULL;
@@ -209,6 +223,7 @@ static enum phase_result take_release(struct rollout *r, int64_t to)
 		return not_found(r, to);
 	manifest_free(r->manifest);
 	r->manifest = steal(release->manifest);
+	keep_versions(r);
 	for (size_t i = 0; i < release->digests.count; i++)
 		pairs_add(&r->pinned, release->digests.items[i].key,
 			  release->digests.items[i].value);

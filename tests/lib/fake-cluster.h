@@ -404,6 +404,9 @@ int follow_submit(_unused_ struct ployzctl *ctl, const struct follow_options *op
 	if (earlier) {
 		request.manifest = earlier->manifest;
 		request.digests = earlier->digests;
+		for (size_t i = 0; i < request.versions.count; i++)
+			secret_pin(request.manifest, request.versions.items[i].key,
+				   strtoll(request.versions.items[i].value, NULL, 10));
 	}
 	commit(&request);
 	*ret_record = codec_new(&deploy_schema);
@@ -413,6 +416,11 @@ int follow_submit(_unused_ struct ployzctl *ctl, const struct follow_options *op
 }
 
 /* --- the session, in which every feature is available */
+
+bool bus_uses_key(_unused_ const struct bus *bus)
+{
+	return false;
+}
 
 int session_open(struct ployzctl *ctl)
 {
@@ -491,7 +499,8 @@ static void add_machine(const char *id)
 
 	store_member(id, "active");
 	store_append(STREAM_FACTS, subject,
-		     xasprintf("{\"machine\":\"%s\",\"agentd_key\":\"%s\"}", id, public_key));
+		     xasprintf("{\"machine\":\"%s\",\"agentd_key\":\"%s\",\"version\":\"%s\"}", id,
+			       public_key, PLOYZ_VERSION));
 }
 
 /* Starts an empty cluster, and enters an empty directory. */

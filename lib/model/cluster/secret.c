@@ -278,6 +278,15 @@ int64_t secret_pinned(const struct manifest *manifest, const char *name)
 	return highest;
 }
 
+void secret_pin(const struct manifest *manifest, const char *name, int64_t version)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			if (streq(at->secret, name))
+				at->version = version;
+}
+
 int secret_choose(struct manifest *manifest, const char *name, const struct secret *secret,
 		  struct failure *failure)
 {

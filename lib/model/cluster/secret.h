@@ -19,6 +19,7 @@
 #define SECRET_OF_BRANCH "ployz-branch-" /* replaces that prefix if a value is the branch's own */
 #define SECRET_BRANCH_ENV SECRET_OF_BRANCH "env" /* the env file of a branch */
 #define SECRET_USES "ployz-variable-uses"	 /* where a project's variables are in its values */
+#define SECRET_VARIABLES SECRET_OF_PROJECT "variables" /* those variables, by name */
 bool secret_is_generated(const char *name);
 
 /* A recipient that can decrypt one version of a secret. */
@@ -151,6 +152,8 @@ size_t recipients_seal(struct recipient *list, size_t count, const struct secret
 char *secret_set_command(const char *ns, const char *name);
 /* Returns the highest version of the secret that the manifest refers to, or 0. */
 int64_t secret_pinned(const struct manifest *manifest, const char *name);
+/* Makes every reference to the secret name this version. */
+void secret_pin(const struct manifest *manifest, const char *name, int64_t version);
 /* Finds the manifest's references to a secret, pins unversioned references to the latest version,
  * and checks that explicit versions exist. `secret` is NULL if the store has no secret of this
  * name. Returns 0, or a negative errno with `failure` set. */

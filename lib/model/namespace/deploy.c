@@ -294,6 +294,8 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "for a recovery or a takeover: host name of each SERVICE.SLOT"),
 	FIELD(struct deploy_request, builds, CODEC_STRV,
 	      .note = "for a recovery: as in the head of the backup"),
+	FIELD(struct deploy_request, versions, CODEC_PAIRS,
+	      .note = "for a rollback: the version of each secret that keeps a newer value"),
 	FIELD(struct deploy_request, pull, CODEC_STRV,
 	      .note = "services whose images are pulled again"),
 	FIELD(struct deploy_request, takeover, CODEC_POINTER, .schema = &takeover_schema,

@@ -185,6 +185,7 @@ struct deploy_request {
 	bool restart_followers;	 /* an older client restarts them itself */
 	struct pairs hostnames;	 /* recover: as in the head of the backup */
 	char **builds;		 /* likewise */
+	struct pairs versions;	 /* rollback: secret → the version that replaces the revision's */
 	char **pull;		 /* as in struct plan_request */
 	bool for_good;		 /* a removal: the namespace needs no images afterwards */
 	bool no_port_check;	 /* a new instance need not answer as the old one does */

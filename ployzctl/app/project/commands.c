@@ -11,7 +11,7 @@ struct project_options {
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
-	bool accept_variables, accept_neighbours, accept_hidden_data;
+	bool accept_neighbours, accept_hidden_data;
 	char *watch;
 	bool rollback, rehearse;
 };
@@ -39,12 +39,12 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 	       "build nothing, and use the images that `image` names")
 #define KEEP_OPTION                                                        \
 	OPTION("keep-variables", CONFIG_BOOL, files.keeps_variables, NULL, \
-	       "keep the committed values of the secret variables and files that are not given")
+	       "keep the namespace's variables also if .env or an env file only lacks a line")
 #define TAKE_OVER_OPTIONS                                                                   \
 	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL,                             \
 	       "ignore a Compose project of this name on the machines, and its data"),      \
-		OPTION("accept-variables", CONFIG_BOOL, accept_variables, NULL,             \
-		       "take a project over although its containers have other variables"), \
+		OPTION("accept-variables", CONFIG_BOOL, files.accepts_variables, NULL,      \
+		       "let variables return to replaced values, or differ in a takeover"), \
 		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
 		       "take a project over although other containers use its networks")
 #define HIDDEN_DATA_OPTION                                                  \
@@ -189,7 +189,7 @@ static int read_project(struct project *project, const struct project_options *o
 	project->keeps_data = !options->accept_hidden_data;
 	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
-	project->takeover.accepts_variables = options->accept_variables;
+	project->takeover.accepts_variables = options->files.accepts_variables;
 	project->takeover.accepts_neighbours = options->accept_neighbours;
 	code = project_read(project, &options->files) ?: checkout_identify(project);
 	/* Each service then runs the image that its build would be tagged with. */
@@ -326,11 +326,14 @@ static int supply(struct project *project, struct deploy_task *task,
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	_cleanup_(moves_freep) struct moves *moves = NULL;
+	_cleanup_(strv_freep) char **changed =
+		task->digest ? NULL : project_variables_changed(project);
 	const bool dry_run = task->ctl->options.dry_run;
 	int code = 0;
 
-	if (!project->values.n_sets && !node_item(project->compose.builds, 0) && !task->takeover &&
-	    !project->takeover.unsearched && !(options->rehearse && task->unnamed))
+	if (!changed && !project->values.n_sets && !node_item(project->compose.builds, 0) &&
+	    !task->takeover && !project->takeover.unsearched &&
+	    !(options->rehearse && task->unnamed))
 		return 0;
 	takeover_print(project, stderr);
 	code = plan_project(project, dry_run, &plan);
@@ -351,7 +354,7 @@ static int supply(struct project *project, struct deploy_task *task,
 	if (!code && !options->take_over)
 		print_shared_paths(project, stderr);
 	if (!code)
-		code = takeover_confirm(project);
+		code = takeover_confirm(project) ?: project_variables_confirm(project, changed);
 	if (code)
 		return code;
 	return builds_run(project, options->build);
@@ -418,11 +421,11 @@ static int attempt_all(struct project *project, struct deploy_task *task, struct
 		code = versions_store(&project->values);
 	if (code)
 		return code;
-	code = project_check_kept(project) ?: attempt(task, watch);
+	code = attempt(task, watch);
 	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
 		for (size_t i = 0; i < count; i++)
 			*versions[i] = 0;
-		code = project_check_kept(project) ?: attempt(task, watch);
+		code = attempt(task, watch);
 	}
 	return code;
 }
@@ -500,6 +503,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 	task.written = project.compose.project;
 	task.supplied = project.values.supplied;
 	task.values = &project.values;
+	task.before_submit = project_variables_store;
+	task.userdata = &project;
 	task.unnamed = is_unnamed(&project.compose);
 	task.project = *project.identity ? project.identity : nullptr;
 	task.is_foreign = project.is_foreign;

@@ -75,7 +75,7 @@ char *notes_hash(const struct project *project)
 
 /* --- the short form */
 
-struct selection {
+struct note_choice {
 	struct shown {
 		char *text;
 		bool warns;
@@ -86,14 +86,14 @@ struct selection {
 	bool lacks_advice;
 };
 
-static void selection_clear(struct selection *selection)
+static void selection_clear(struct note_choice *selection)
 {
 	for (size_t i = 0; i < selection->count; i++)
 		free(selection->items[i].text);
 	free(selection->items);
 }
 
-static size_t rows_of(const struct selection *selection)
+static size_t rows_of(const struct note_choice *selection)
 {
 	size_t rows = 0;
 
@@ -118,7 +118,7 @@ static char *advice_of(char *text)
 }
 
 /* Leaves out first the advice, and then the notes, each from the last one on. */
-static void shorten(struct selection *selection)
+static void shorten(struct note_choice *selection)
 {
 	for (size_t i = selection->count; i-- > 0 && rows_of(selection) > ROWS_MAX;) {
 		char *advice = advice_of(selection->items[i].text);
@@ -135,7 +135,7 @@ static void shorten(struct selection *selection)
 		}
 }
 
-static void select_new(const struct project *project, char *const *lines, struct selection *ret)
+static void select_new(const struct project *project, char *const *lines, struct note_choice *ret)
 {
 	const char *known = project->head ? project->head->note_hashes : NULL;
 
@@ -153,7 +153,7 @@ static void select_new(const struct project *project, char *const *lines, struct
 	}
 }
 
-static void print_count(const struct selection *selection, bool is_first)
+static void print_count(const struct note_choice *selection, bool is_first)
 {
 	const size_t repeated = selection->repeated, omitted = selection->omitted;
 	_cleanup_(strv_freep) char **parts = NULL;
@@ -178,7 +178,7 @@ void notes_print(const struct project *project)
 {
 	const struct compose *c = &project->compose;
 	_cleanup_(strv_freep) char **lines = compose_lines(&c->remarks);
-	_cleanup_(selection_clear) struct selection selection = { .items = NULL };
+	_cleanup_(selection_clear) struct note_choice selection = { .items = NULL };
 
 	if (!screen_omits(project->ctl)) {
 		for (char **line = lines; *line; line++)

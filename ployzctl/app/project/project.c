@@ -14,7 +14,7 @@ void project_clear(struct project *project)
 	takeover_clear(&project->takeover);
 	own_clear(&project->own);
 	values_clear(&project->values);
-	values_clear(&project->committed);
+	stored_variables_free(project->stored);
 	reader_clear(&project->reader);
 	strv_free(project->pull);
 	release_free(project->release);
@@ -143,54 +143,17 @@ static bool has_own_secret(void *userdata, const char *name)
 	return !read_own(project) && strv_contains(project->own.secrets, name);
 }
 
-static const struct values *get_committed_values(struct project *project)
-{
-	struct values *committed = &project->committed;
-
-	if (committed->reader || read_own(project))
-		return committed;
-	committed->reader = &project->reader;
-	committed->manifest = (struct manifest *)get_committed(project);
-	if (committed->manifest)
-		record_read(committed);
-	return committed;
-}
-
-/* kept_check() refuses a variable with the placeholder, unless the key only plans. */
-static const char *get_kept(void *userdata, const char *name, const struct setting *setting)
+static const struct stored_variables *get_stored(void *userdata)
 {
 	struct project *project = userdata;
-	const struct values *committed = get_committed_values(project);
-	char *value = NULL;
+	const struct manifest *committed = read_own(project) ? NULL : get_committed(project);
 
 	if (project->head_code)
-		return "unread";
-	value = setting ? xstrdup(values_text(committed, setting))
-			: kept_value(&project->own, committed, name);
-	if (setting && !value && !reader_only_plans(project->ctl, &project->reader.failure))
-		project->head_code = reader_report(&project->reader, setting->secret);
-	return value ? document_keep(project->compose.document, value) : "unread";
-}
-
-int project_check_kept(const struct project *project)
-{
-	const struct compose_usage *usage = &project->compose.usage;
-	_cleanup_(project_clear) struct project again = { .ctl = project->ctl,
-							  .compose.ns = project->compose.ns };
-	const bool keeps = usage->kept->count || usage->kept_entries->count;
-	const struct manifest *now = keeps ? get_committed(&again) : NULL;
-
-	for (size_t i = 0; now && i < project->reader.stored.count; i++) {
-		const char *name = project->reader.stored.items[i]->name;
-
-		if (secret_is_generated(name) &&
-		    secret_pinned(now, name) != secret_pinned(project->values.committed, name))
-			return session_refuse(FAILURE_STALE, "repeat the command",
-					      "cannot keep the variables of namespace %s: another "
-					      "deploy has changed secret %s",
-					      now->ns, name);
-	}
-	return again.head_code;
+		return NULL;
+	project->stored = stored_read(&project->own, project->head, committed);
+	stored_apply_edits(project->stored, project->head ? project->head->revision : 0);
+	project->head_code = project_variables_check_read(project, &project->reader);
+	return project->head_code ? NULL : project->stored;
 }
 
 static bool has_value(void *userdata, const struct setting *committed, const char *value,
@@ -265,15 +228,8 @@ static int choose_values(struct project *project)
 	for (size_t i = 0; i < c->n_secrets; i++)
 		values_make(&project->values, c->secrets[i].name, c->secrets[i].value,
 			    c->secrets[i].size);
-	if (c->options->keeps_variables && c->project) {
-		const struct keeping keeping = { &project->own, &c->usage,
-						 get_committed_values(project), &project->values };
-
-		code = project->head_code ?: kept_check(&keeping);
-	}
-	if (!code)
-		code = has_own ? apply_own(project, branch)
-			       : manifest_file_adapt(project->manifest, c->ns, NULL);
+	code = has_own ? apply_own(project, branch)
+		       : manifest_file_adapt(project->manifest, c->ns, NULL);
 	if (lineage && !branch && (lineage->internal || lineage->auth))
 		terminal_line(
 			stderr,
@@ -286,12 +242,12 @@ static int choose_values(struct project *project)
 	if (!code && lineage && !branch &&
 	    (!has_own || (lineage->has_env && !project->own.readable.count)))
 		code = own_check_removed(&project->reader, lineage);
+	if (!code)
+		code = project_variables_check(project);
 	if (code)
 		return code;
 	code = versions_choose(&project->values, &project->reader,
 			       (is_lost ? VERSIONS_LOST : 0U) | (has_own ? VERSIONS_BRANCH : 0U));
-	if (!code)
-		kept_warn_of_earlier(&project->values);
 	if (!code && branch)
 		versions_mark_copies(&project->values, branch->source, project->own.secrets);
 	return code;
@@ -482,7 +438,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->get_takeover = project->offline ? NULL : get_takeover;
 	c->get_own = project->offline ? NULL : get_own;
 	c->has_own_secret = project->offline ? NULL : has_own_secret;
-	c->get_kept = project->offline ? NULL : get_kept;
+	c->get_stored = project->offline ? NULL : get_stored;
 	c->has_value = project->offline ? NULL : has_value;
 	project->reader.ctl = project->ctl;
 	c->userdata = project;

@@ -9,7 +9,7 @@
 #include "ployzctl/app/containers/containers.h"
 #include "ployzctl/client/compose/compose.h"
 #include "ployzctl/client/deploy/rehearse.h"
-#include "ployzctl/client/values/values.h"
+#include "ployzctl/client/values/stored.h"
 
 /* What a first deploy knows of the Compose project that a machine runs under its name. */
 struct project_takeover {
@@ -45,10 +45,10 @@ struct project {
 	struct project_takeover takeover;
 	struct secret_reader reader;
 	struct values values;
-	struct values committed; /* for --keep-variables; its reader is NULL until it is read */
-	struct own_values own;	 /* its reader is NULL until they are read */
-	char *digest;		 /* of the approved plan, without the new values */
-	char **pull;		 /* the services that --pull selects */
+	struct stored_variables *stored; /* with their edits applied; NULL until they are read */
+	struct own_values own;		 /* its reader is NULL until they are read */
+	char *digest;			 /* of the approved plan, without the new values */
+	char **pull;			 /* the services that --pull selects */
 	struct rehearsal_order rehearsal;
 };
 
@@ -57,9 +57,19 @@ struct project {
 /* Reads the files, and prints their errors or their notes. Unless `offline` is set, it opens the
  * session, and chooses the versions of the secrets. The caller clears the project in every case. */
 int project_read(struct project *project, const struct compose_options *options);
-/* Refuses kept variables if another deploy has replaced the secrets that they were read from. */
-int project_check_kept(const struct project *project);
 void project_clear(struct project *project);
+
+/* --- project-variables.c */
+
+/* Judges a failed request of the reader after stored_read(). */
+int project_variables_check_read(const struct project *project, struct secret_reader *reader);
+/* Prints what is kept, and refuses an unknown or a replaced value. Call it after own_apply(). */
+int project_variables_check(struct project *project);
+/* Returns the variables whose new values a terminal must confirm, or NULL; the caller owns them. */
+char **project_variables_changed(const struct project *project);
+int project_variables_confirm(const struct project *project, char *const *changed);
+/* Stores them for the final manifest, unless another command has changed what the deploy needs. */
+int project_variables_store(void *project);
 
 /* --- checkout.c */
 

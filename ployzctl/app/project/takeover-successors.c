@@ -1,6 +1,7 @@
 /* Decides whether the services of a takeover would get the variables and images of the containers
  * that they replace (pure decision). */
 #include "ployzctl/app/project/project.h"
+#include "ployzctl/client/compose/variables.h"
 
 #include "ployzctl/client/compose/mounts.h"
 

@@ -174,7 +174,8 @@ static const char *classify(const struct mounting *m, const char *path, const st
 	const struct bind_facts facts = {
 		.is_directory = directory,
 		.is_writable = writable,
-		.has_files = survey.count > 0,
+		.has_files = survey.count > 0 ||
+			     keeping_has_directory(c, path, compose_text(mount, "target")),
 		.is_data =
 			survey.problem ||
 			(writable && (survey.binary || (!directory && looks_like_database(path)))),
@@ -214,7 +215,7 @@ const char *binds_classify(const struct mounting *m, const char *path, const str
 {
 	struct compose *c = m->compose;
 
-	if (keeping_has_file(c, path, files_label(c, path)))
+	if (keeping_has_file(c, path, sealing_label(c, path)))
 		return AS_FILES;
 	if (compose_may_read(c, path))
 		return classify(m, path, mount);
@@ -262,11 +263,14 @@ static void take_files(const struct mounting *m, const struct compose_service *s
 {
 	struct compose *c = s->compose;
 	const char *shown = compose_relative(c, c->cwd, path);
+	struct stat st;
 
-	if (keeping_file(s, path, files_label(c, path), compose_text(mount, "target")))
+	if (keeping_file(s, path, sealing_label(c, path), compose_text(mount, "target")))
 		return;
-	if (files_add(c, mount, path, compose_text(mount, "target"), s->to))
+	if (compose_stat(c, path, 0, &st) != -ENOENT &&
+	    files_add(c, mount, path, compose_text(mount, "target"), s->to))
 		compose_warn_outside(c, mount, path);
+	keeping_directory(s, path, compose_text(mount, "target"));
 	if (compose_is(mount, "read_only"))
 		compose_note(c, mount, "%s is copied into the manifest", shown);
 	else

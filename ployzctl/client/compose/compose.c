@@ -16,17 +16,21 @@
 #define READ_MIN 1024 /* what opening a file counts for */
 #define ENUMERATED_MAX 8
 
+static struct compose_usage usage_new(const struct node *origin)
+{
+	return (struct compose_usage){
+		node_new(origin, NODE_MAP), node_new(origin, NODE_MAP), node_new(origin, NODE_MAP),
+		node_new(origin, NODE_MAP), node_new(origin, NODE_MAP), node_new(origin, NODE_MAP),
+		node_new(origin, NODE_MAP), node_new(origin, NODE_MAP),
+	};
+}
+
 void compose_init(struct compose *c, const struct compose_options *options)
 {
 	*c = (struct compose){ .options = options, .document = document_new() };
 	c->origin = node_new(&(struct node){ .document = c->document }, NODE_MAP);
 	c->selectors = node_new(c->origin, NODE_LIST);
-	c->usage = (struct compose_usage){
-		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
-		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
-		node_new(c->origin, NODE_MAP), node_new(c->origin, NODE_MAP),
-		node_new(c->origin, NODE_MAP)
-	};
+	c->usage = usage_new(c->origin);
 	c->cwd = c->directory = document_keep(c->document, get_current_dir_name() ?: xstrdup("/"));
 	if (options->confine)
 		c->cwd = c->directory = compose_path(c, c->cwd, options->confine);
@@ -38,6 +42,27 @@ static void remark_free(void *value)
 
 	free(remark->places);
 	free(remark);
+}
+
+static void clear_messages(struct compose *c)
+{
+	map_clear(&c->errors, NULL);
+	map_clear(&c->remarks, NULL);
+	map_clear(&c->places, NULL);
+	map_clear(&c->firsts, remark_free);
+}
+
+void compose_forget(struct compose *c)
+{
+	clear_messages(c);
+	c->usage = usage_new(c->origin);
+	c->has_env_file = false;
+}
+
+static void bytes_free(void *bytes)
+{
+	strbuf_clear(bytes);
+	free(bytes);
 }
 
 void compose_clear(struct compose *c)
@@ -52,10 +77,12 @@ void compose_clear(struct compose *c)
 	}
 	free((void *)c->all_uses);
 	json_decref(c->uses);
-	map_clear(&c->errors, NULL);
-	map_clear(&c->remarks, NULL);
-	map_clear(&c->places, NULL);
-	map_clear(&c->firsts, remark_free);
+	clear_messages(c);
+	map_clear(&c->env_bytes, bytes_free);
+	variable_list_clear(&c->given);
+	map_clear(&c->given_index, free);
+	strv_free(c->env_files);
+	codec_clear(&selection_schema, &c->selection);
 	map_clear(&c->sources, NULL);
 	map_clear(&c->confidential, NULL);
 	document_free(c->document);
@@ -287,6 +314,14 @@ int compose_file_read(const struct compose *c, const char *path, size_t max, cha
 		return file_read(path, max, ret_text, ret_size);
 	fd = open_confined(c, path, O_RDONLY);
 	return fd < 0 ? fd : fd_read(fd, max, ret_text, ret_size);
+}
+
+bool compose_is_file(const struct compose *c, const char *path)
+{
+	struct stat st;
+	const int r = compose_stat(c, path, 0, &st);
+
+	return r == -EXDEV || (r == 0 && !S_ISDIR(st.st_mode));
 }
 
 bool compose_may_read(const struct compose *c, const char *path)

@@ -1,10 +1,11 @@
 /* The reader of Compose files. It reads files, and needs no cluster. It works in two stages, both
  * on trees of nodes, so that every message has the line that caused it:
  *
- *   load        uses, keeping, variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   remembered, runtime, devices, port-names, own-ports, old-ports, ports, files,
- *               private-files, sources, binds, volume-names, mounts, traefik, proxies, networks,
- *               order, globals, names, overlap, differences, unset, sealing, translate
+ *   load        stored-variables, uses, given, variables, dotenv, keeping, words, scalars, forms,
+ *               merge, keys, selection, load
+ *   translate   remembered, runtime, devices, port-names, own-ports, old-ports, ports,
+ *               keeping-files, files, private-files, sources, binds, volume-names, mounts, traefik,
+ * proxies, networks, order, globals, names, overlap, differences, unset, sealing, translate
  *
  * It may use syntax/, core/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -19,6 +20,7 @@
 #include "lib/model/manifest/manifest-forms.h"
 #include "lib/model/namespace/namespace.h"
 #include "lib/model/namespace/takeover.h"
+#include "ployzctl/client/compose/stored-variables.h"
 
 #define COMPOSE_FILE_MAX ((size_t)1 << 20) /* bytes of a Compose file or an env file */
 #define COMPOSE_NESTING_MAX 32		   /* of includes, of extends, and of variables */
@@ -34,7 +36,8 @@ struct compose_options {
 	/* If set, this is the current directory, no file outside it is read, and neither variables
 	 * of the environment nor `~` are expanded. */
 	char *confine;
-	bool keeps_variables; /* see keeping.c */
+	bool keeps_variables;	/* a stored variable also replaces a line that a file lacks */
+	bool accepts_variables; /* an earlier value may return, and a secret one become readable */
 };
 
 /* The value of a secret to which the manifest refers. */
@@ -51,8 +54,10 @@ struct compose_usage {
 	struct node *empty;  /* of these, the ones that count as empty for want of a default */
 	struct node *places; /* the position of a value → the name of such a variable in it */
 	struct node *files;  /* a service → an env file of it that is absent or has no variable */
-	struct node *kept;   /* a variable → the value that it keeps from the committed revision */
-	struct node *kept_entries; /* the names of the kept lines of env files, and secret files */
+	struct node *kept;   /* a variable → the value that it keeps from the namespace */
+	struct node
+		*readable;  /* a variable in a key that is not sealed → a map with `image` if so */
+	struct node *notes; /* the other things that are kept, such as files */
 };
 
 /* The part of a text that a variable has given, or would give if it were set. */
@@ -91,9 +96,9 @@ struct compose {
 	const char *(*get_own)(void *userdata, const char *name);
 	/* Likewise, whether it has its own version of a secret. */
 	bool (*has_own_secret)(void *userdata, const char *name);
-	/* Returns the committed value of a setting, or without one of the variable. It is a
-	 * placeholder if that cannot be read, and belongs to the document. */
-	const char *(*get_kept)(void *userdata, const char *name, const struct setting *setting);
+	/* Returns the variables of the namespace, or NULL after an error. NULL: there is no
+	 * cluster. */
+	const struct stored_variables *(*get_stored)(void *userdata);
 	/* Whether the version of a secret that the committed manifest names has this value. */
 	bool (*has_value)(void *userdata, const struct setting *committed, const char *value,
 			  size_t size);
@@ -114,6 +119,14 @@ struct compose {
 	struct uses **all_uses; /* those of the nodes */
 	size_t n_all_uses, n_used;
 	struct node *selectors; /* a list of each `extends` and `include` */
+	struct map env_bytes;	/* path → an env file as it was read; it may be a pipe */
+
+	const struct stored_variables *stored; /* from get_stored(), once `ns` is known */
+	bool has_env_file;		       /* the project has `.env`, or one in its place */
+	struct variable_list given;	       /* the variables to store; see keeping.h */
+	struct map given_index;
+	char **env_files; /* as in struct stored_variables */
+	struct selection selection;
 
 	struct node *project; /* in long forms, with only the active services */
 	const char *name, *ns;
@@ -139,6 +152,8 @@ struct compose_service {
 
 void compose_init(struct compose *c, const struct compose_options *options);
 void compose_clear(struct compose *c);
+/* Drops the messages and the usage, before the env files are read again. */
+void compose_forget(struct compose *c);
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)
 	_printf_(3, 4);
 /* A note states a decision; a warning, that something will not behave as under Compose. A
@@ -156,6 +171,8 @@ bool compose_is_full(struct compose *c, const struct node *at);
 int compose_stat(const struct compose *c, const char *path, int flags, struct stat *ret);
 int compose_file_read(const struct compose *c, const char *path, size_t max, char **ret_text,
 		      size_t *ret_size);
+/* A file that may not be read counts as present, so that it is refused instead of left out. */
+bool compose_is_file(const struct compose *c, const char *path);
 /* Whether that option permits an absolute path now. It selects a message, and protects no read. */
 bool compose_may_read(const struct compose *c, const char *path);
 #define COMPOSE_CONFINED "is outside the directory that may be read"
@@ -206,32 +223,9 @@ void uses_add(struct compose *c, struct uses *uses, struct use use, const struct
 void uses_record(struct compose *c);
 extern const char *const uses_commands[4]; /* the paths of a service's commands */
 
-/* --- variables.c */
-
-/* Maps of variables, of which the outermost wins. */
-struct variables {
-	const struct variables *outer;
-	struct node *values;
-	bool is_passed; /* a container gets all of `values` */
-};
-/* Returns a map of these NAME=VALUE items and PWD. */
-struct node *variables_of_process(struct compose *c, char *const *environment);
-const char *variables_get(const struct variables *scope, const char *name);
-/* Returns a copy of the variable as variables_use() finds it, or NULL. */
-struct node *variables_node(struct compose *c, const struct variables *scope, const struct node *at,
-			    const char *name);
-/* Like variables_get(), but prefers the value of a branch, and records the use in `usage`. */
-const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
-			  const char *name);
-/* Returns the name of a variable in this value that is not set, or NULL. */
-const char *variables_unset_at(const struct compose *c, const struct node *at);
-/* Warns about the variables that count as empty. */
-void variables_report(struct compose *c);
-/* Interpolates every scalar of the tree. */
-void variables_apply(struct compose *c, const struct variables *scope, struct node *node);
-
 /* --- dotenv.c */
 
+struct variables;
 /* Adds the variables of an env file to scope->values. With `raw`, quotes and `$` are text.
  * Returns whether the file has any. */
 bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
@@ -306,6 +300,8 @@ void devices_translate(const struct compose_service *s);
 
 /* --- sealing.c */
 
+/* Returns the label of the secret that holds a copied file. */
+const char *sealing_label(const struct compose *c, const char *path);
 /* Returns a reference to a secret with this value, for `env` or `files`. */
 struct node *sealing_add(struct compose *c, const struct node *at, const char *label,
 			 const char *value, size_t size);
@@ -332,8 +328,6 @@ struct files_survey files_survey(struct compose *c, const char *path);
  * Returns whether the manifest then has content that is not in a secret. */
 bool files_add(struct compose *c, const struct node *at, const char *path, const char *target,
 	       struct node *service);
-/* Returns the label of the secret that holds a copied file. */
-const char *files_label(const struct compose *c, const char *path);
 /* Returns a mode in octal, or NULL for NULL. A number without a leading zero is decimal. */
 const char *files_mode(const struct compose *c, const struct node *mode);
 /* Translates `secrets` and `configs`. */

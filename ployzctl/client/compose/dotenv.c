@@ -1,6 +1,7 @@
 /* Reads env files. No message quotes a line, which may hold a password. */
 #include "ployzctl/client/compose/dotenv.h"
 
+#include "ployzctl/client/compose/keeping.h"
 #include "ployzctl/client/compose/remark.h"
 
 #include <ctype.h>
@@ -99,7 +100,7 @@ static void take_value(struct dotenv *d, const char *key)
 	}
 	if (!literal)
 		variables_apply(c, d->scope, value);
-	node_set(d->scope->values, key, value);
+	given_line(c, d->scope, node_set(d->scope->values, key, value), text);
 	if (!strchr("#\n", *skip_blanks(d->next)))
 		compose_error(c, &d->at,
 			      "the value of %s continues after its closing quote; put a backslash "
@@ -173,12 +174,14 @@ static void take_statement(struct dotenv *d)
 		if (!d->rules || *end != '=' || !take_credential(d, key, end + 1))
 			take_value(d, key);
 	} else {
-		const char *value = d->scope->is_passed
-					    ? variables_use(d->compose, d->scope, &d->at, key)
-					    : variables_get(d->scope, key);
+		const char *text = d->scope->is_passed ? NULL : variables_get(d->scope, key);
+		struct node *value = text ? define(d, text) : NULL;
 
+		if (d->scope->is_passed)
+			value = variables_node(d->compose, d->scope, &d->at, key);
 		if (value)
-			node_set(d->scope->values, key, define(d, value));
+			given_line(d->compose, d->scope, node_set(d->scope->values, key, value),
+				   compose_print(d->compose, "${%s}", key));
 		else if (d->rules)
 			compose_error(
 				d->compose, &d->at,
@@ -210,17 +213,43 @@ static void take_all(struct dotenv *d, const char *name, const char *bytes, size
 	free_wiped(text);
 }
 
+/* A line such as `PATH=${PATH}:/opt` has another result if it is substituted again. */
+static bool is_repeatable(struct compose *c, const struct variables *scope,
+			  const struct node *value)
+{
+	for (size_t i = 0; i < value->uses->count; i++) {
+		const struct use *use = &value->uses->items[i];
+		const char *now = use->depth ? nullptr : variables_peek(c, scope, use->name);
+
+		if (now && *now &&
+		    (strlen(now) != use->end - use->begin ||
+		     !str_starts(value->text + use->begin, now)))
+			return false;
+	}
+	return true;
+}
+
 bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
 		 const struct variables *scope)
 {
 	struct dotenv d = { .compose = c, .scope = scope, .raw = raw };
+	struct strbuf *file = map_get(&c->env_bytes, path);
 	size_t size = 0;
-	char *bytes = compose_read(c, at, path, &size);
+	char *bytes = file ? NULL : compose_read(c, at, path, &size);
 
 	map_put(&c->confidential, path, c);
-	if (bytes)
-		take_all(&d, compose_relative(c, c->cwd, path), bytes, size);
-	free_wiped(bytes);
+	if (bytes) {
+		file = xmemdup(&(struct strbuf){ bytes, size, size + 1, true }, sizeof(*file));
+		map_put(&c->env_bytes, path, file);
+	}
+	if (file)
+		take_all(&d, compose_relative(c, c->cwd, path), file->text, file->size);
+	NODE_EACH (value, scope->values) {
+		const struct variable *line = given_find_line(c, scope, value);
+
+		if (line && line->written && !is_repeatable(c, scope, value))
+			free(steal(given_find_line(c, scope, value)->written));
+	}
 	return d.found;
 }
 

@@ -147,11 +147,6 @@ static bool is_confidential(const struct compose *c, const char *path, const cha
 	       memmem(bytes, size, "PRIVATE KEY", strlen("PRIVATE KEY"));
 }
 
-const char *files_label(const struct compose *c, const char *path)
-{
-	return compose_print(c, "file-%s", compose_relative(c, c->directory, path));
-}
-
 /* Returns an entry of `files` without a mode. */
 static struct node *content_of(struct compose *c, const struct node *at, const char *path)
 {
@@ -163,7 +158,8 @@ static struct node *content_of(struct compose *c, const struct node *at, const c
 	if (bytes && size && is_confidential(c, path, bytes, size)) {
 		compose_note(c, at, "%s is stored as a secret", name);
 		map_put(&c->confidential, path, c);
-		return sealing_add(c, at, files_label(c, path), bytes, size);
+		given_file(c, sealing_label(c, path), bytes, size);
+		return sealing_add(c, at, sealing_label(c, path), bytes, size);
 	}
 	if (bytes && !text_is_valid(bytes, size))
 		compose_put(file, "base64", at,
@@ -278,6 +274,8 @@ static struct node *secret_of(struct compose *c, const struct node *secret, cons
 			   "text, save it as UTF-8");
 	}
 	file = sealing_add(c, secret, label, value, value == bytes ? size : strlen(value));
+	if (path)
+		given_file(c, label, value, value == bytes ? size : strlen(value));
 	if (!path && compose_at(secret, "content")) {
 		struct node *place = node_get(file, "text") ?: file;
 
@@ -319,8 +317,8 @@ static void add_content(const struct compose_service *s, const struct node *defi
 		compose_error(c, defined,
 			      "%s has no value; write `file`, `environment` or `external: true`",
 			      defined->key);
-	} else if (path && keeping_file(s, path->text, secret ? label : files_label(c, path->text),
-					target)) {
+	} else if (path && keeping_file(s, path->text,
+					secret ? label : sealing_label(c, path->text), target)) {
 		return;
 	} else if (secret) {
 		node_set(files, target, secret_of(c, defined, label));

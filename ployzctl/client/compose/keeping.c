@@ -1,35 +1,212 @@
-/* Takes the variables, env files and secret files that a project lacks from its committed revision,
- * for the option `keeps_variables`. */
+/* Takes the variables that a project lacks from those that its namespace has stored. */
 #include "ployzctl/client/compose/keeping.h"
 
 #include <fnmatch.h>
 
-#include "lib/model/cluster/secret.h"
-
-static const struct manifest *committed_of(const struct compose *c)
+void keeping_note(struct compose *c, const char *kept)
 {
-	const bool may_keep = c->options->keeps_variables && c->ns && c->get_committed;
+	const char *text = compose_print(c, "%s", kept);
 
-	return may_keep && name_valid(c->ns) ? c->get_committed(c->userdata) : NULL;
+	node_set(c->usage.notes, text, node_string(c->origin, text));
 }
 
-static void note(struct compose *c, const char *kept)
+static bool may_keep(const struct compose *c, const struct variable *stored, bool lacks_file)
 {
-	node_set(c->usage.kept_entries, kept, node_string(c->origin, kept));
+	return c->options->keeps_variables || lacks_file || stored->by_hand;
+}
+
+/* Defines a stored variable in `map`, and records it as `key`. */
+static const struct node *define(struct compose *c, const struct variables *scope, struct node *map,
+				 const struct variable *stored, const struct variable *key)
+{
+	const char *name = compose_print(c, "%s", stored->name);
+	struct node *value = node_string(
+		c->origin,
+		stored->value ? compose_print(c, "%s", stored->value)
+			      : compose_print(c, VARIABLE_UNKNOWN "%s" VARIABLE_UNKNOWN_END, name));
+
+	value->written = "";
+	if (stored->written) {
+		/* A text that names its own variable finds this value. */
+		if (map == c->usage.kept)
+			node_set(map, name, value);
+		value = node_copy(value);
+		value->text = compose_print(c, "%s", stored->written);
+		variables_apply(c, scope, value);
+	}
+	node_set(map, name, value);
+	given_add(c, key, value, stored->written)->is_kept = true;
+	return value;
 }
 
 /* --- variables */
 
-const char *keeping_variable(struct compose *c, const char *name)
+/* The project's `.env` may also be the env file of a service. */
+static const struct variable *find_stored(const struct compose *c, const char *name)
 {
-	const struct manifest *committed = name ? committed_of(c) : NULL;
+	const struct variable line = { .name = (char *)name,
+				       .kind = VARIABLE_PASSED,
+				       .file = VARIABLE_MAIN_FILE };
 
-	if (committed && strv_contains(committed->variables, name) &&
-	    !node_get(c->usage.kept, name))
-		node_set(c->usage.kept, name,
-			 node_string(c->origin, c->get_kept(c->userdata, name, NULL)));
-	return committed ? node_text(node_get(c->usage.kept, name)) : NULL;
+	return variable_find(&c->stored->variables, &(struct variable){ .name = (char *)name })
+		       ?: variable_find(&c->stored->variables, &line);
 }
+
+const struct node *keeping_variable(const struct variables *scope, const char *name)
+{
+	struct compose *c = scope->keeper;
+	const struct variable *stored = c->stored && name ? find_stored(c, name) : nullptr;
+
+	if (!stored || !may_keep(c, stored, !c->has_env_file))
+		return nullptr;
+	return node_get(c->usage.kept, name)
+		       ?: define(c, scope, c->usage.kept, stored,
+				 &(struct variable){ .name = stored->name });
+}
+
+/* --- env files */
+
+static bool is_absent(const struct compose *c, const char *path)
+{
+	struct stat st;
+
+	return compose_stat(c, path, 0, &st) == -ENOENT;
+}
+
+/* A new variable of `secret set` is a new line of `.env`. */
+static bool is_line_of(const struct compose *c, const struct variable *stored,
+		       const struct variable *key)
+{
+	if (stored->by_hand && !stored->file && !stored->service && key->kind == VARIABLE_PASSED)
+		return streq(key->file, VARIABLE_MAIN_FILE) &&
+		       !variable_find(&c->stored->variables, key);
+	return stored->kind == key->kind && streq(stored->file, key->file);
+}
+
+/* A line with variables comes after the file's own lines, which it may need; the others before. */
+static void add_lines(struct compose *c, const struct variables *scope, bool lacks_file,
+		      bool with_variables)
+{
+	for (size_t i = 0; i < c->stored->variables.count; i++) {
+		const struct variable *stored = &c->stored->variables.items[i];
+		const struct variable key = {
+			.name = stored->name,
+			.kind = scope->is_passed ? VARIABLE_PASSED : VARIABLE_SUBSTITUTED,
+			.file = (char *)scope->file,
+		};
+
+		if (is_line_of(c, stored, &key) && may_keep(c, stored, lacks_file) &&
+		    (bool)stored->written == with_variables &&
+		    (lacks_file || !node_get(scope->values, stored->name)))
+			define(c, scope, scope->values, stored, &key);
+	}
+}
+
+bool keeping_read(struct compose *c, const struct node *at, const char *path, bool is_required,
+		  const struct variables *scope)
+{
+	const bool is_stored = c->stored && scope->file, lacks_file = is_absent(c, path);
+	const bool is_known = is_stored && strv_contains(c->stored->env_files, scope->file);
+	bool found = lacks_file && is_known;
+
+	if (is_stored)
+		add_lines(c, scope, lacks_file, false);
+	if (!found && (is_required || compose_is_file(c, path)))
+		found = dotenv_read(c, at, path, streq(compose_text(at, "format"), "raw"), scope);
+	if (is_stored)
+		add_lines(c, scope, lacks_file, true);
+	if (is_stored && (scope->is_passed || is_required) && (!lacks_file || is_known))
+		strv_push_unique(&c->env_files, xstrdup(scope->file));
+	if (is_stored && lacks_file && is_known)
+		keeping_note(c, scope->file);
+	return found || (is_stored && c->options->keeps_variables && is_known);
+}
+
+/* --- the lines that were recovered from a revision, which does not name their files */
+
+static bool has_equal_files(const struct node *a, const struct node *b)
+{
+	const struct node *ours = node_get(a, "env_file"), *theirs = node_get(b, "env_file");
+
+	NODE_EACH (file, ours)
+		if (!streq(compose_text(file, "path"),
+			   compose_text(node_item(theirs, file_index), "path")))
+			return false;
+	return ours && theirs && ours->count == theirs->count;
+}
+
+static bool is_line_of_service(const struct compose *c, const struct variable *stored,
+			       const struct node *service)
+{
+	return streq(stored->service, compose_name(c, service->key)) &&
+	       !node_get(node_get(service, "environment"), stored->name) &&
+	       !node_get(compose_at(service, COMPOSE_OWN "/env"), stored->name);
+}
+
+static bool has_lines(const struct compose *c, const struct node *service)
+{
+	for (size_t i = 0; i < c->stored->variables.count; i++)
+		if (is_line_of_service(c, &c->stored->variables.items[i], service))
+			return true;
+	return false;
+}
+
+/* An optional file that is absent beside present ones may never have existed. */
+static bool needs_lines(const struct compose *c, const struct node *files)
+{
+	bool lacks_all = true, lacks_unknown = false, lacks_required = false;
+
+	NODE_EACH (file, files) {
+		const char *path = compose_text(file, "path");
+		const bool lacks_file = path && is_absent(c, path);
+		const bool is_unknown =
+			lacks_file && !strv_contains(c->stored->env_files,
+						     compose_relative(c, c->directory, path));
+
+		lacks_all &= lacks_file;
+		lacks_unknown |= is_unknown;
+		lacks_required |= is_unknown && node_boolean(node_get(file, "required")) != 0;
+	}
+	return c->options->keeps_variables || lacks_required || (lacks_all && lacks_unknown);
+}
+
+const struct node *keeping_find_source(const struct compose *c, const struct node *services,
+				       const char *name)
+{
+	const struct node *service = node_get(services, name);
+
+	if (!c->stored || !needs_lines(c, node_get(service, "env_file")))
+		return nullptr;
+	if (has_lines(c, service))
+		return service;
+	NODE_EACH (other, services)
+		if (has_equal_files(service, other) && has_lines(c, other))
+			return other;
+	return nullptr;
+}
+
+void keeping_service_lines(struct compose *c, const struct node *source, const char *service,
+			   const struct variables *scope)
+{
+	for (size_t i = 0; i < 2 * c->stored->variables.count; i++) {
+		const size_t count = c->stored->variables.count;
+		const struct variable *stored = &c->stored->variables.items[i % count];
+		const struct variable key = { .name = stored->name,
+					      .kind = VARIABLE_PASSED,
+					      .service = (char *)compose_name(c, service) };
+		const bool is_new = stored->by_hand && !stored->file && !stored->service &&
+				    streq(scope->file, VARIABLE_MAIN_FILE);
+
+		if ((!is_new && !is_line_of_service(c, stored, source)) ||
+		    (bool)stored->written != (i >= count) || node_get(scope->values, stored->name))
+			continue;
+		define(c, scope, scope->values, stored, &key);
+		strv_push_unique(&given_find(c, &key)->services, xstrdup(key.service));
+		keeping_note(c, stored->name);
+	}
+}
+
+/* --- readable keys */
 
 /* Whether a value at this path of the project is sealed, or has no effect. */
 static bool is_sealed_at(const char *path)
@@ -56,16 +233,44 @@ static bool is_sealed_at(const char *path)
 	return false;
 }
 
-static void check_node(struct compose *c, const struct node *node, const char *path)
+static bool may_show(const struct compose *c, const struct variable *stored)
+{
+	return stored->is_readable || c->options->accepts_variables ||
+	       (!stored->services && !c->options->confine);
+}
+
+static void check_use(struct compose *c, struct node *node, const char *name, const char *path)
+{
+	const struct node *kept = node_get(c->usage.kept, name);
+	const bool is_used =
+		kept && given_find(c, &(struct variable){ .name = (char *)name })->is_kept;
+	struct node *keys = node_make(c->usage.readable, name, NODE_MAP);
+
+	if (fnmatch("/services/*/image", path, FNM_PATHNAME) == 0)
+		compose_put(keys, "image", node, "");
+	if (!is_used ||
+	    (!strstr(kept->text, VARIABLE_UNKNOWN) && may_show(c, find_stored(c, name))))
+		return;
+	if (strstr(kept->text, VARIABLE_UNKNOWN))
+		compose_error(c, node, "cannot keep variable %s: %s", name,
+			      c->stored->is_unread
+				      ? "this key may not read it; set it in .env or in "
+					"the environment"
+				      : KEEPING_UNKNOWN "; " KEEPING_NEXT_ONCE);
+	else
+		compose_error(c, node,
+			      "cannot keep variable %s: its value is secret so far, and would not "
+			      "be secret here; if it is no secret, add --accept-variables",
+			      name);
+	node->text = "";
+}
+
+static void check_node(struct compose *c, struct node *node, const char *path)
 {
 	if (is_sealed_at(path))
 		return;
 	for (size_t i = 0; node->uses && node_text(node) && i < node->uses->count; i++)
-		if (node_get(c->usage.kept, node->uses->items[i].name))
-			compose_error(c, node,
-				      "cannot keep variable %s: its value is not secret here; set "
-				      "it in .env or in the environment",
-				      node->uses->items[i].name);
+		check_use(c, node, node->uses->items[i].name, path);
 	/* The keys of `x-ployz` count as those of its parent. */
 	NODE_EACH (item, node) {
 		_cleanup_free_ char *below = xasprintf("%s/%s", path, item->key ?: "item");
@@ -74,107 +279,8 @@ static void check_node(struct compose *c, const struct node *node, const char *p
 	}
 }
 
-void keeping_check(struct compose *c, const struct node *project)
+void keeping_check(struct compose *c, struct node *project)
 {
-	if (!c->usage.kept->count)
-		return;
-	check_node(c, project, "");
-	check_node(c, c->selectors, "/include");
-}
-
-/* --- env files */
-
-static const struct service *service_of(const struct compose *c, const struct node *service)
-{
-	const struct manifest *committed = committed_of(c);
-
-	return committed ? manifest_service(committed, compose_name(c, service->key)) : NULL;
-}
-
-/* An empty value of an env file is not sealed. */
-static bool may_be_of_file(const struct service *committed, const struct setting *setting,
-			   const struct node *service)
-{
-	return (setting->field ? secret_is_generated(setting->secret) : streq(setting->text, "")) &&
-	       !strv_contains(committed->expand, setting->key) &&
-	       !node_get(node_get(service, "environment"), setting->key) &&
-	       !node_get(compose_at(service, COMPOSE_OWN "/env"), setting->key);
-}
-
-bool keeping_has_env_file(const struct compose *c, const struct node *service)
-{
-	const struct service *committed = service_of(c, service);
-
-	for (size_t i = 0; committed && i < committed->env.count; i++)
-		if (may_be_of_file(committed, &committed->env.items[i], service))
-			return true;
-	return false;
-}
-
-void keeping_env_file(const struct compose_service *s)
-{
-	struct compose *c = s->compose;
-	const struct service *committed =
-		compose_at(s->from, "env_file") ? service_of(c, s->from) : NULL;
-
-	for (size_t i = 0; committed && i < committed->env.count; i++) {
-		const struct setting *setting = &committed->env.items[i];
-		const char *name = compose_print(c, "%s", setting->key);
-		struct node *value = NULL;
-
-		if (!may_be_of_file(committed, setting, s->from) ||
-		    node_get(node_get(s->to, "env"), name))
-			continue;
-		value = node_string(s->from, c->get_kept(c->userdata, name, setting));
-		value->written = "";
-		node_set(node_make(s->to, "env", NODE_MAP), name, value);
-		note(c, name);
-	}
-}
-
-/* --- secret files */
-
-static const char *secret_name(const struct compose *c, const char *label)
-{
-	return compose_name(c, compose_print(c, SECRET_OF_PROJECT "%s", label));
-}
-
-bool keeping_has_file(const struct compose *c, const char *path, const char *label)
-{
-	const struct manifest *committed = committed_of(c);
-	struct stat st;
-
-	return committed && compose_stat(c, path, 0, &st) == -ENOENT &&
-	       (secret_pinned(committed, secret_name(c, label)) ||
-		c->has_own_secret(c->userdata, secret_name(c, label)));
-}
-
-bool keeping_file(const struct compose_service *s, const char *path, const char *label,
-		  const char *target)
-{
-	struct compose *c = s->compose;
-	const struct service *committed = service_of(c, s->from);
-	const struct setting *old = committed ? settings_get(&committed->files, target) : NULL;
-	const char *name = secret_name(c, label), *owner = NULL;
-	struct node *file = NULL;
-
-	if (!old || !keeping_has_file(c, path, label) ||
-	    !(streq(old->secret, name) || c->has_own_secret(c->userdata, name)))
-		return false;
-	file = node_set(node_make(s->to, "files", NODE_MAP), target, node_new(s->from, NODE_MAP));
-	compose_put(file, "secret", file, name);
-	if (streq(old->secret, name)) {
-		compose_put(file, "version", file,
-			    compose_print(c, "%lld", (long long)old->version));
-		note(c, compose_print(c, "secret %s", name));
-	}
-	/* A copied file has its access from the checkout, and an entry of `secrets` states it. */
-	if (str_starts(label, "secret-"))
-		return true;
-	compose_put(file, "mode", file, old->mode ? compose_print(c, "%s", old->mode) : NULL);
-	owner = pairs_get(&committed->file_owners, target);
-	if (owner)
-		node_set(node_make(s->to, "file_owners", NODE_MAP), target,
-			 node_string(c->origin, compose_print(c, "%s", owner)));
-	return true;
+	if (c->stored && c->n_used)
+		check_node(c, project, "");
 }

@@ -24,15 +24,6 @@ struct chain {
 	int length;
 };
 
-/* A file that may not be read counts as present, so that it is refused instead of left out. */
-static bool is_file(const struct compose *c, const char *path)
-{
-	struct stat st;
-	const int r = compose_stat(c, path, 0, &st);
-
-	return r == -EXDEV || (r == 0 && !S_ISDIR(st.st_mode));
-}
-
 static struct node *section(const struct node *root, const char *key)
 {
 	struct node *map = node_get(root, key);
@@ -79,6 +70,7 @@ static struct node *prepare(struct part *part, const struct node *at, const char
 	part->broken |= !root;
 	if (root) {
 		variables_apply(c, &part->scope, root);
+		keeping_check(c, root);
 		forms_project(c, root, directory);
 	}
 	return root;
@@ -165,37 +157,51 @@ static void inherit(const struct part *part, struct node *map)
 					 ?: item);
 }
 
+/* Returns whether the file has a line. `source` is as from keeping_find_source(). */
+static bool read_file(struct compose *c, const struct node *file, const struct node *source,
+		      const struct variables *read)
+{
+	const char *path = compose_text(file, "path");
+	const bool found = keeping_read(
+		c, file, path, node_boolean(node_get(file, "required")) != 0 && !source, read);
+
+	/* Unlike variables, labels are not kept in a secret. */
+	if (!read->file)
+		compose_warn_outside(c, file, path);
+	return found || source;
+}
+
 /* The service's own values win over those of its files. */
 static void read_files(const struct part *part, struct node *service, const char *list,
-		       const char *key)
+		       const char *key, const struct node *source)
 {
+	struct compose *c = part->compose;
 	struct node *files = compose_at(service, list), *own = section(service, key);
-	const struct variables given = { &part->scope, own, false };
-	const bool keeps =
-		streq(key, "environment") && keeping_has_env_file(part->compose, service);
-	const struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL, true };
+	const bool is_env = streq(key, "environment");
+	const struct variables given = { .outer = &part->scope, .values = own };
+	struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL,
+				  .is_passed = true };
 
 	if (!files || files->type != NODE_LIST || (!own && compose_at(service, key)))
 		return;
 	NODE_EACH (file, files) {
 		const char *path = compose_text(file, "path");
-		bool found = false;
 
+		read.file = path && is_env ? compose_relative(c, c->directory, path) : NULL;
 		if (!path)
-			compose_error(part->compose, file, "`%s` needs a path; write `%s: app.env`",
-				      list, list);
-		else if ((node_boolean(node_get(file, "required")) != 0 && !keeps) ||
-			 is_file(part->compose, path))
-			found = dotenv_read(part->compose, file, path,
-					    streq(compose_text(file, "format"), "raw"), &read);
-		if (path && !found && streq(key, "environment"))
-			node_set(part->compose->usage.files, service->key, node_string(file, path));
-		/* Unlike variables, labels are not kept in a secret. */
-		if (path && streq(key, "labels"))
-			compose_warn_outside(part->compose, file, path);
+			compose_error(c, file, "`%s` needs a path; write `%s: app.env`", list,
+				      list);
+		else if (!read_file(c, file, source, &read) && is_env)
+			node_set(c->usage.files, service->key, node_string(file, path));
 	}
+	if (source)
+		keeping_service_lines(c, source, service->key, &read);
 	NODE_EACH (value, own)
 		node_set(read.values, value->key, value);
+	NODE_EACH (file, is_env ? files : NULL) {
+		read.file = compose_relative(c, c->directory, compose_text(file, "path") ?: "/");
+		given_to_service(c, &read, service->key);
+	}
 	node_set(service, key, read.values);
 }
 
@@ -224,15 +230,20 @@ static void complete(const struct part *part, const struct node *root)
 static struct node *load_part(struct part *part, const struct node *files);
 
 /* Reads the named env files, or else the directory's `.env`. */
-static void read_variables(const struct part *part, const struct node *files)
+static void read_included(struct part *part, const struct node *files)
 {
 	struct compose *c = part->compose;
-	const char *path = compose_path(c, part->directory, ".env");
+	const struct node *first = node_item(files, 0);
+	const char *path =
+		first ? first->text : compose_path(c, part->directory, VARIABLE_MAIN_FILE);
 
+	/* The files replace each other's lines, so they are stored as one. */
+	part->scope.file = compose_relative(c, c->directory, path);
+	keeping_read(c, first ?: c->origin, path, first, &part->scope);
 	NODE_EACH (file, files)
-		dotenv_read(c, file, file->text, false, &part->scope);
-	if (!node_item(files, 0) && is_file(c, path))
-		dotenv_read(c, c->origin, path, false, &part->scope);
+		if (file != first &&
+		    (compose_is_file(c, file->text) || compose_is_file(c, path) || !c->stored))
+			dotenv_read(c, file, file->text, false, &part->scope);
 }
 
 static bool is_included(const struct part *part, const char *path, int depth)
@@ -246,8 +257,7 @@ static struct node *include(struct part *parent, const struct node *item, struct
 	struct compose *c = parent->compose;
 	const struct node *files = node_get(item, "path");
 	const char *first = node_text(node_item(files, 0));
-	struct part part = { c, parent,
-			     .scope = { &parent->scope, node_new(item, NODE_MAP), false } };
+	struct part part = { c, parent, .scope = { &parent->scope, node_new(item, NODE_MAP) } };
 	struct node *root = NULL, *taken = node_new(item, NODE_MAP);
 
 	if (!first) {
@@ -256,7 +266,7 @@ static struct node *include(struct part *parent, const struct node *item, struct
 	}
 	node_add(c->selectors, node_copy(item));
 	part.directory = compose_text(item, "project_directory") ?: compose_path(c, first, "..");
-	read_variables(&part, node_get(item, "env_file"));
+	read_included(&part, node_get(item, "env_file"));
 	root = load_part(&part, files);
 	parent->broken |= part.broken;
 	NODE_EACH (member, root)
@@ -313,6 +323,28 @@ static struct node *paths_of(const struct compose *c, char *const *names)
 	return list;
 }
 
+/* The values of a file without one readable line are unknown, so the project is not read. */
+static void read_main(struct part *part, const struct node *at, const char *path)
+{
+	struct compose *c = part->compose;
+	const size_t errors = c->errors.count;
+
+	c->has_env_file = true;
+	part->broken |= !dotenv_read(c, at, path, false, &part->scope) && c->errors.count > errors;
+}
+
+/* Reads the named env files, or else the directory's `.env`. */
+static void read_variables(struct part *part, const struct node *files)
+{
+	struct compose *c = part->compose;
+	const char *path = compose_path(c, part->directory, VARIABLE_MAIN_FILE);
+
+	NODE_EACH (file, files)
+		read_main(part, file, file->text);
+	if (!node_item(files, 0) && compose_is_file(c, path))
+		read_main(part, c->origin, path);
+}
+
 /* `kind` is "" or ".override". */
 static const char *find_in(const struct compose *c, const char *directory, const char *kind)
 {
@@ -325,10 +357,23 @@ static const char *find_in(const struct compose *c, const char *directory, const
 		const char *path = compose_path(
 			c, directory, compose_print(c, "%s%s.%s", names[i][0], kind, names[i][1]));
 
-		if (is_file(c, path))
+		if (compose_is_file(c, path))
 			return path;
 	}
 	return NULL;
+}
+
+/* `scope` is that of `.env`, whose outer one is that of the shell. */
+static enum selection_source source_of_choice(const struct variables *scope, char *const *option,
+					      const char *variable)
+{
+	const struct variables *shell = scope;
+
+	while (shell->outer)
+		shell = shell->outer;
+	if (option || variables_get(shell, variable))
+		return SELECTION_NAMED;
+	return variables_get(scope, variable) ? SELECTION_ENV_FILE : SELECTION_DEFAULT;
 }
 
 static struct node *find_files(struct compose *c, const struct variables *scope)
@@ -339,25 +384,30 @@ static struct node *find_files(struct compose *c, const struct variables *scope)
 	struct node *files = paths_of(c, c->options->files ?: named);
 	const char *directory =
 		files->count ? compose_path(c, files->items[0]->text, "..") : c->cwd;
+	enum selection_source source = source_of_choice(scope, c->options->files, "COMPOSE_FILE");
 	const char *other = NULL;
 
 	while (!files->count && !c->options->confine && !find_in(c, directory, "") &&
 	       !streq(directory, "/"))
 		directory = compose_path(c, directory, "..");
 	other = find_in(c, directory, ".override");
-	if (files->count == 1 && other)
+	if (!files->count) {
+		files = paths_of(
+			c, (char *[]){ (char *)find_in(c, directory, ""), (char *)other, NULL });
+		source = SELECTION_DEFAULT;
+	}
+	files = selection_files(c, files, source);
+	if (files->count == 1 && other && !c->selection.is_searched)
 		remark_add(c, c->origin, REMARK_NOTE,
 			   "%s is not read, because another file was named",
 			   compose_relative(c, c->cwd, other));
-	if (files->count)
-		return files;
-	files = paths_of(c, (char *[]){ (char *)find_in(c, directory, ""), (char *)other, NULL });
-	NODE_EACH (file, files)
+	NODE_EACH (file, c->selection.is_searched ? files : NULL)
 		compose_note(c, c->origin, "reading %s", compose_relative(c, c->cwd, file->text));
 	return files;
 }
 
-static void choose_name(const struct part *part, const struct node *files, struct node *variables)
+/* Returns whether the name can be a namespace. */
+static bool choose_name(const struct part *part, const struct node *files, struct node *variables)
 {
 	struct compose *c = part->compose;
 	const char *given = c->options->ns ?: variables_get(&part->scope, "COMPOSE_PROJECT_NAME");
@@ -383,12 +433,13 @@ static void choose_name(const struct part *part, const struct node *files, struc
 	c->name = name;
 	c->ns = compose_name(c, name);
 	compose_put(variables, "COMPOSE_PROJECT_NAME", c->origin, name);
-	if (!*name || (streq(c->ns, "system") && !c->options->ns))
-		compose_error(
-			c, written ?: c->origin,
-			"the project's name '%s' cannot be a namespace; write `name: shop` at "
-			"the top of the file, or use --namespace",
-			given ?: basename(c->directory));
+	if (*name && (!streq(c->ns, "system") || c->options->ns))
+		return name_valid(c->ns);
+	compose_error(c, written ?: c->origin,
+		      "the project's name '%s' cannot be a namespace; write `name: shop` at the "
+		      "top of the file, or use --namespace",
+		      given ?: basename(c->directory));
+	return false;
 }
 
 static bool is_active(const struct node *service, char *const *active)
@@ -404,51 +455,90 @@ static bool is_active(const struct node *service, char *const *active)
 static void select_services(const struct part *part, struct node *root)
 {
 	struct compose *c = part->compose;
+	const struct variables scope = { .outer = part->scope.outer, .values = part->scope.values };
+	const enum selection_source source =
+		source_of_choice(&scope, c->options->profiles, "COMPOSE_PROFILES");
 	_cleanup_(strv_freep) char **set =
-		strv_split(variables_get(&part->scope, "COMPOSE_PROFILES") ?: "", ", ");
+		strv_split(variables_get(&scope, "COMPOSE_PROFILES") ?: "", ", ");
+	char *const *profiles = selection_profiles(c, c->options->profiles ?: set, source);
+	struct node *services = section(root, "services");
+	const struct node *before = c->stored && services ? node_copy(services) : NULL;
 
-	NODE_EACH (service, section(root, "services"))
-		if (is_active(service, c->options->profiles ?: set)) {
-			read_files(part, service, "env_file", "environment");
-			read_files(part, service, "label_file", "labels");
+	NODE_EACH (service, services)
+		if (is_active(service, profiles)) {
+			read_files(part, service, "env_file", "environment",
+				   keeping_find_source(c, before, service->key));
+			read_files(part, service, "label_file", "labels", NULL);
 		} else {
 			remark_add(c, service, REMARK_NOTE,
 				   "service %s is left out without `--profile %s`", service->key,
 				   node_get(service, "profiles")->items[0]->text);
 			service->tag = NODE_RESET;
 		}
+	selection_check(c, services,
+			source_of_choice(&scope, c->options->files, "COMPOSE_FILE") ==
+				SELECTION_NAMED,
+			source == SELECTION_NAMED);
 	node_prune(root);
 }
 
-void load_project(struct compose *c, char *const *environment)
+/* Reads the variables into `part`, whose scope then has `first` as its outer one. Returns the
+ * project's files. */
+static const struct node *begin(struct part *part, struct variables *first)
 {
-	const struct variables process = { NULL, variables_of_process(c, environment), false };
-	const struct variables first = { &process, node_new(c->origin, NODE_MAP), false };
-	struct part part = { .compose = c, .directory = c->cwd, .scope = first };
-	_cleanup_(strv_freep) char **set = NULL;
-	const struct node *files = NULL, *env_files = NULL;
-	struct node *root = NULL;
+	struct compose *c = part->compose;
+	_cleanup_(strv_freep) char **set =
+		strv_split(variables_get(first->outer, "COMPOSE_ENV_FILES") ?: "", ",");
+	const struct node *env_files = paths_of(c, c->options->env_files ?: set), *files = NULL;
 
-	c->ns = c->options->ns; /* the env files may need the values of a branch */
-	set = strv_split(variables_get(&process, "COMPOSE_ENV_FILES") ?: "", ",");
-	env_files = paths_of(c, c->options->env_files ?: set);
+	first->values = node_new(c->origin, NODE_MAP);
+	*part = (struct part){ .compose = c, .directory = c->cwd, .scope = *first };
+	part->scope.keep = keeping_variable;
+	part->scope.keeper = c;
 	/* The variables of the current directory may name files in another. */
 	if (!c->options->files || env_files->count)
-		read_variables(&part, env_files);
-	files = find_files(c, &first);
+		read_variables(part, env_files);
+	files = find_files(c, first);
+	if (!files->count)
+		return files;
+	part->directory = c->directory = compose_path(c, files->items[0]->text, "..");
+	part->scope = (struct variables){ first, node_new(c->origin, NODE_MAP),
+					  .keep = keeping_variable, .keeper = c };
+	if (!env_files->count && (c->options->files || !streq(c->directory, c->cwd)))
+		read_variables(part, NULL);
+	return files;
+}
+
+/* The namespace is known only from the files, but its stored values and files precede them. So the
+ * beginning is read twice. */
+void load_project(struct compose *c, char *const *environment)
+{
+	const struct variables process = { .values = variables_of_process(c, environment) };
+	struct variables first = { .outer = &process };
+	const struct node *files = NULL;
+	struct node *root = NULL;
+	struct part part = { .compose = c };
+	bool is_named = false;
+
+	c->ns = c->options->ns; /* the env files may need the values of a branch */
+	files = begin(&part, &first);
 	if (!files->count) {
 		c->ns = NULL;
 		return;
 	}
-	part.directory = c->directory = compose_path(c, files->items[0]->text, "..");
-	part.scope = (struct variables){ &first, node_new(c->origin, NODE_MAP), false };
-	if (!env_files->count && (c->options->files || !streq(c->directory, c->cwd)))
-		read_variables(&part, NULL);
-	choose_name(&part, files, process.values);
-	root = load_part(&part, files);
+	is_named = choose_name(&part, files, process.values);
+	if (is_named && !part.broken && c->get_stored &&
+	    map_get(&c->sources, files->items[0]->text))
+		c->stored = c->get_stored(c->userdata);
+	if (c->stored) {
+		compose_forget(c);
+		files = begin(&part, &first);
+	}
+	root = part.broken ? NULL : load_part(&part, files);
 	if (root) {
 		select_services(&part, root);
 		keeping_check(c, root);
+		given_finish(c, root);
 	}
 	variables_report(c);
 	if (root && !compose_is_full(c, root))

@@ -4,7 +4,7 @@
  * a CI job would otherwise replace each other's containers. */
 #include "lib/model/cluster/secret.h"
 #include "lib/model/manifest/file-owners.h"
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/keeping.h"
 
 struct file_choice private_files_choose(const struct file_facts *facts)
 {
@@ -28,7 +28,7 @@ struct comparison {
 static bool was_secret(const struct comparison *cmp)
 {
 	const struct compose *c = cmp->compose;
-	const char *label = files_label(c, cmp->file->source);
+	const char *label = sealing_label(c, cmp->file->source);
 
 	return cmp->old && cmp->size &&
 	       streq(cmp->old->secret,
@@ -59,12 +59,22 @@ static bool is_unchanged(const struct comparison *cmp)
 	return content && size == cmp->size && memcmp(content, cmp->bytes ?: "", size) == 0;
 }
 
+/* In a checkout that others may not read at all, the mode does not show that a file is a key. */
+static bool is_all_private(const struct compose *c)
+{
+	struct stat st;
+
+	return c->selection.files &&
+	       compose_stat(c, compose_path(c, c->directory, c->selection.files[0]), 0, &st) == 0 &&
+	       !(st.st_mode & S_IROTH);
+}
+
 /* Returns the file's entry in the manifest afterwards. */
 static struct node *seal(const struct comparison *cmp, bool is_required)
 {
 	struct compose *c = cmp->compose;
 	const struct copied_file *file = cmp->file;
-	const char *label = files_label(c, file->source);
+	const char *label = sealing_label(c, file->source);
 	struct node *entry = NULL;
 
 	if (!cmp->size || node_get(file->entry, "secret"))
@@ -81,6 +91,8 @@ static struct node *seal(const struct comparison *cmp, bool is_required)
 	}
 	compose_note(c, file->at, "a file that others may not read is stored as a secret");
 	map_put(&c->confidential, file->source, c);
+	if (cmp->owner && !is_all_private(c))
+		given_file(c, label, cmp->bytes, cmp->size);
 	entry = sealing_add(c, file->at, label, cmp->bytes, cmp->size);
 	compose_copy(entry, "mode", node_get(file->entry, "mode"));
 	return node_set(node_get(file->service, "files"), file->entry->key, entry);

@@ -36,6 +36,11 @@ static void add_secret(struct compose *c, const struct node *at, const char *nam
 			(struct compose_secret){ name, xmemdup(value, size), size };
 }
 
+const char *sealing_label(const struct compose *c, const char *path)
+{
+	return compose_print(c, "file-%s", compose_relative(c, c->directory, path));
+}
+
 struct node *sealing_add(struct compose *c, const struct node *at, const char *label,
 			 const char *value, size_t size)
 {

@@ -1,7 +1,7 @@
 /* Makes a manifest of a project: runs the other stages, applies `x-ployz`, and decides what depends
  * on the complete services. */
 #include "ployzctl/client/compose/ports.h"
-#include "ployzctl/client/compose/keeping.h"
+#include "ployzctl/client/compose/compose.h"
 
 #include "lib/model/rules/mounts.h"
 #include "ployzctl/client/compose/remark.h"
@@ -131,7 +131,6 @@ static void take_service(struct compose *c, const struct node *from, struct node
 		    strstr(value->text, "{{.Service."))
 			compose_warn(c, value, "the templates of Swarm are not expanded");
 	keep_own_variables(&s);
-	keeping_env_file(&s);
 	runtime_translate(&s);
 	devices_translate(&s);
 	networks_translate(&s);

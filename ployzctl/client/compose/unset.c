@@ -1,14 +1,25 @@
 /* Refuses a project that has lost a value of its committed revision, for example with its `.env`.
  * Compose would start the services with empty or default passwords. */
-#include "ployzctl/client/compose/compose.h"
+#include "ployzctl/client/compose/keeping.h"
 
 #include "lib/model/cluster/secret.h"
 
-#define NEXT_SET "; set it in .env or in the environment, or set `%s=` to empty it on purpose"
+#define NEXT_SET                                                                         \
+	"; set it in .env or in the environment, keep it with --keep-variables, or set " \
+	"`%s=` to empty it on purpose"
+
+/* Whether `secret rm` has removed the variable. */
+static bool is_removed(const struct compose *c, const char *name)
+{
+	for (size_t i = 0; c->stored && i < c->stored->n_edits; i++)
+		if (streq(c->stored->edits[i].name, name) && !c->stored->edits[i].value)
+			return true;
+	return false;
+}
 
 static void refuse(struct compose *c, struct node *refused, const struct node *at, const char *name)
 {
-	if (node_get(refused, name))
+	if (node_get(refused, name) || is_removed(c, name))
 		return;
 	node_set(refused, name, node_new(at, NODE_MAP));
 	compose_error(
@@ -73,7 +84,7 @@ static void check_env_file(const struct compose_service *s, const struct service
 	for (size_t i = 0; file && i < committed->env.count; i++) {
 		const char *name = committed->env.items[i].key;
 
-		if (is_sealed(&committed->env.items[i]) &&
+		if (is_sealed(&committed->env.items[i]) && !is_removed(c, name) &&
 		    !strv_contains(committed->expand, name) &&
 		    !node_get(node_get(s->from, "environment"), name) &&
 		    !node_get(node_get(s->to, "env"), name))
@@ -93,7 +104,7 @@ static int by_text(const void *a, const void *b)
 static void record_names(struct compose *c)
 {
 	struct node *names = node_new(c->origin, NODE_LIST);
-	const bool keeps = c->usage.kept->count || c->usage.kept_entries->count;
+	const bool keeps = c->usage.kept->count || c->usage.notes->count;
 	const struct manifest *committed =
 		keeps && c->get_committed ? c->get_committed(c->userdata) : NULL;
 
@@ -101,7 +112,8 @@ static void record_names(struct compose *c)
 		node_add(names, node_string(name, name->text));
 	/* A kept value may contain variables that only the absent files name. */
 	for (char **name = committed ? committed->variables : NULL; name && *name; name++)
-		if (!node_get(c->usage.valued, *name))
+		if (!node_get(c->usage.valued, *name) && !is_removed(c, *name) &&
+		    !given_find(c, &(struct variable){ .name = *name }))
 			node_add(names, node_string(c->origin, compose_print(c, "%s", *name)));
 	if (!names->count)
 		return;

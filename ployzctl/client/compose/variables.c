@@ -18,6 +18,8 @@ static const struct node *find(const struct variables *scope, const char *name)
 
 	if (scope && !value)
 		value = node_get(scope->values, name);
+	if (scope && !value && scope->keep)
+		value = scope->keep(scope, name);
 	return node_text(value) ? value : NULL;
 }
 
@@ -41,6 +43,11 @@ const char *variables_get(const struct variables *scope, const char *name)
 static const char *own_value(const struct compose *c, const char *name)
 {
 	return name && c->ns && c->get_own ? c->get_own(c->userdata, name) : NULL;
+}
+
+const char *variables_peek(const struct compose *c, const struct variables *scope, const char *name)
+{
+	return own_value(c, name) ?: variables_get(scope, name);
 }
 
 /* Returns the uses within the value of a variable, or NULL. */
@@ -67,12 +74,14 @@ static char *position_of(const struct node *at)
 const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
 			  const char *name)
 {
-	const char *value = own_value(c, name) ?: variables_get(scope, name) ?: keeping_variable(c, name);
+	const char *value = variables_peek(c, scope, name);
 	_cleanup_free_ char *position = value ? NULL : position_of(at);
 
 	if (!name || streq(name, "COMPOSE_PROJECT_NAME") || streq(name, "PWD") ||
 	    compose_is_full(c, at))
 		return value;
+	if (value && !own_value(c, name))
+		given_use(c, scope, name, find(scope, name));
 	if (value && *value)
 		add_name(c->usage.valued, at, name, name);
 	if (!value)

@@ -212,6 +212,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.no_port_check = task->no_port_check,
 		.hostnames = task->hostnames,
 		.builds = task->builds,
+		.versions = task->versions,
 		.restart_followers =
 			task->relocation || task->plan->followers || task->plan->unready_followers,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },
@@ -262,7 +263,9 @@ int deploy_task_submit(struct deploy_task *task)
 	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
 	deploy_free(steal(task->record));
-	code = keep_secrets(task) ?: execute(task, &task->record);
+	code = task->before_submit ? task->before_submit(task->userdata) : 0;
+	if (!code)
+		code = keep_secrets(task) ?: execute(task, &task->record);
 	record = task->record;
 	/* A deploy that has waited for the lease has a new id. */
 	if (record)

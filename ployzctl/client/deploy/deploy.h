@@ -1,6 +1,6 @@
 /* Plans, submits and follows deploys, and reads namespaces and their revisions.
  *
- * It may use core/, secrets/, values/, gateway/, workload/, diagnosis/ and lib/. */
+ * It may use core/, compose/, secrets/, values/, gateway/, workload/, diagnosis/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
@@ -324,12 +324,16 @@ struct deploy_task {
 	bool no_port_check;		 /* likewise */
 	struct pairs hostnames;		 /* likewise */
 	char **builds;			 /* likewise */
+	struct pairs versions;		 /* likewise */
 	struct failover_terms *failover; /* likewise */
 	struct takeover *takeover;	 /* likewise */
 	int64_t to;			 /* target revision of a rollback */
 	struct relocation *relocation;	 /* what a migration moves */
 	struct fill *fills;		 /* what a restore gives to volumes; owned */
 	size_t n_fills;
+	/* If set, it is called when the plan has passed, and returns like deploy_task_submit(). */
+	int (*before_submit)(void *userdata);
+	void *userdata;
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
 	bool resets_env;	 /* it is meant to lose the variables of a removed branch */
 	/* If `approved` is set, the deploy is refused unless the namespace is at `plan_seq`.

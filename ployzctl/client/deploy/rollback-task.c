@@ -15,19 +15,51 @@ static int refuse_missing(const char *ns, const struct revision *revision)
 						: "that revision has no services");
 }
 
-int rollback_prepare_changed(struct deploy_task *task, const struct values *values)
+/* An older leased would ignore `versions`. */
+static int needs_deploy(struct ployzctl *ctl, const struct rollback_values *r, bool *ret)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **older = NULL;
+
+	if (r->kept && await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	older = keyring_older_members(&keyring);
+	*ret = r->is_changed || older;
+	return 0;
+}
+
+/* Without the new version, the variables are those that the revision has had. */
+int rollback_store_values(void *userdata)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct rollback_values *r = userdata;
+
+	if (r->next &&
+	    stored_write(&r->reader, r->stored, r->next, r->values.manifest, &failure) < 0)
+		terminal_line(stderr, "warning: a deploy without .env may lack newer variables: %s",
+			      failure.message ?: "interrupted");
+	return versions_store(&r->values);
+}
+
+int rollback_take_values(struct deploy_task *task, struct rollback_values *r)
 {
 	struct global_options *options = &task->ctl->options;
+	bool is_deploy = false;
+	int code = needs_deploy(task->ctl, r, &is_deploy);
 
-	terminal_line(
-		stderr,
-		"the branch keeps its newer own values, so any change is recorded as a deploy");
-	if (!options->why)
-		options->why = xasprintf("rollback to revision %lld, with the values of the branch",
-					 (long long)task->to);
-	task->subject = SUBJECT_DEPLOY;
-	task->supplied = values->supplied;
-	return options->dry_run ? 0 : versions_store(values);
+	if (is_deploy) {
+		terminal_line(stderr, "with the newer values, any change is recorded as a deploy");
+		options->why = options->why
+				       ?: xasprintf("rollback to revision %lld, with newer values",
+						    (long long)task->to);
+		task->subject = SUBJECT_DEPLOY;
+	}
+	task->supplied = r->values.supplied;
+	task->versions = r->versions;
+	task->before_submit = rollback_store_values;
+	task->userdata = r;
+	return code;
 }
 
 int rollback_prepare(struct deploy_task *task, const char *ns, const struct revisions *revisions,
@@ -56,14 +88,15 @@ int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
-	_cleanup_(rollback_values_clear) struct rollback_values values = { 0 };
+	_cleanup_(rollback_values_clear) struct rollback_values values = { .earlier =
+										   EARLIER_UNDONE };
 	int code;
 
 	if (revisions_read(task->ctl, ns, &to, 1, &revisions, &failure) < 0)
 		return await_report(task->ctl, &failure);
 	code = rollback_prepare(task, ns, &revisions, &values);
-	if (!code && values.is_changed)
-		code = rollback_prepare_changed(task, &values.values);
+	if (!code)
+		code = rollback_take_values(task, &values);
 	task->no_port_check = true;
 	if (!code)
 		code = deploy_task_plan(task);
@@ -76,5 +109,6 @@ int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 	task->references = NULL;
 	task->values = NULL;
 	task->supplied = NULL;
+	task->before_submit = NULL;
 	return code;
 }

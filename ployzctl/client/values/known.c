@@ -132,7 +132,9 @@ void known_find(const struct values *values, struct secret_reader *reader, struc
 	for (size_t i = 0; i < reader->stored.count; i++) {
 		const struct secret *secret = reader->stored.items[i];
 
-		for (size_t j = 0; !streq(secret->name, SECRET_USES) && j < secret->n_versions; j++)
+		if (streq(secret->name, SECRET_USES) || streq(secret->name, SECRET_VARIABLES))
+			continue;
+		for (size_t j = 0; j < secret->n_versions; j++)
 			add_version(values, reader, secret->name, &secret->versions[j], set);
 	}
 	if (!set->known_to || reader != values->reader)

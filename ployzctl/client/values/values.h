@@ -1,6 +1,6 @@
 /* The values of a manifest's variables and secret files: their versions, their comparison, and the
- * values that a branch has in place of its source's. The int functions return 0, or an exit code
- * after printing an error.
+ * values that a branch has in place of its source's. stored.h has the variables by name. The int
+ * functions return 0, or an exit code after printing an error.
  *
  * It may use core/, compose/, secrets/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_VALUES_H
@@ -180,36 +180,6 @@ int own_check_files(const struct own_values *own, const struct values *values);
 
 /* Puts the values into a manifest that has the readable ones in its `env`. */
 int own_apply(const struct own_values *own, struct values *values);
-
-/* --- kept-rules.c; the caller owns the results */
-
-/* Returns the value that a variable has in the text, or NULL if that is empty or absent. */
-char *kept_part(const json_t *uses, const char *text, const char *name);
-/* Whether both are the same setting. The sealed words of a service may change their numbers. */
-bool kept_is_same_place(const struct place *place, const struct place *old);
-/* Whether an own value replaces the text, or it equals `committed` with the own values in it. */
-bool kept_is_unchanged(const struct own_values *own, const struct place *place, const char *text,
-		       const char *committed);
-/* Returns the variables of the text, or else the key of the place, that have the values of
- * `earlier` and not those of `committed`; or NULL. */
-char **kept_returning(const struct place *place, const char *text, const char *committed,
-		      const char *earlier);
-
-/* --- kept.c */
-
-struct keeping {
-	const struct own_values *own;
-	const struct compose_usage *usage;
-	const struct values *committed; /* with its record; its manifest may be NULL */
-	struct values *values;
-};
-/* Returns the committed value of a variable, or NULL. The caller frees it. */
-char *kept_value(const struct own_values *own, const struct values *committed, const char *name);
-/* Refuses a kept variable in a setting that is new or has changed, and prints what is kept. Call it
- * before own_apply(). */
-int kept_check(const struct keeping *keeping);
-/* Warns of each variable that returns to an earlier value. Call it after versions_choose(). */
-void kept_warn_of_earlier(const struct values *values);
 
 /* --- compare.c */
 

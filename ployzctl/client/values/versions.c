@@ -30,15 +30,6 @@ static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 	return r;
 }
 
-static void pin(const struct manifest *manifest, const char *name, int64_t version)
-{
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL;
-		     (at = service_any_secret(&manifest->services[i], at));)
-			if (streq(at->secret, name))
-				at->version = version;
-}
-
 struct choosing {
 	struct values *values;
 	struct secret_reader *target;
@@ -62,7 +53,7 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 		return failure_set(failure, FAILURE_TOO_LARGE, "shorten the values",
 				   "cannot store secret %s/%s: it has more than %d bytes", about.ns,
 				   name, SECRET_VALUE_MAX);
-	pin(values->manifest, name, running);
+	secret_pin(values->manifest, name, running);
 	if (version_may_have_more(name, running, c->flags) &&
 	    version_has_fields(reader_open(c->target, name, running), value))
 		return 0;
@@ -72,7 +63,7 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 						   set, failure)
 				       : 0;
 
-		pin(values->manifest, name, known[i]);
+		secret_pin(values->manifest, name, known[i]);
 		if (r != 0)
 			return MIN2(r, 0);
 	}
@@ -80,7 +71,7 @@ static int choose(const struct choosing *c, const char *name, const struct plain
 	if (values->reader != c->target)
 		known_find(values, values->reader, set);
 	set->keep = running;
-	pin(values->manifest, name, set->version);
+	secret_pin(values->manifest, name, set->version);
 	strv_push(&values->supplied, xstrdup(name));
 	codec_copy_into(&secret_set_schema, array_add(values->sets, values->n_sets), set);
 	return 0;

@@ -1,7 +1,7 @@
 /* The verbs `context`, `operator`, `secret` and `registry`: who may act on the cluster, and who can
  * decrypt its secrets.
  *
- * It may use syntax/, core/, compose/, secrets/ and lib/. */
+ * It may use syntax/, core/, compose/, secrets/, values/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
 #define PLOYZ_PLOYZCTL_ACCESS_H
 
@@ -42,7 +42,7 @@ int secret_input_read(struct secret_input *set, const char *file, const char *pr
 [[nodiscard]] int secret_input_store(const struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
 int secret_list(struct ployzctl *ctl, const char *ns, bool registries);
-extern const struct verb_options options_secret_set;
+extern const struct verb_options options_secret_set, options_secret_rm;
 int verb_secret_set(struct ployzctl *ctl, const struct command *command);
 int verb_secret_ls(struct ployzctl *ctl, const struct command *command);
 int verb_secret_seal(struct ployzctl *ctl, const struct command *command);

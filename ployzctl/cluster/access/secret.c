@@ -8,19 +8,24 @@
 #include "ployzctl/client/compose/compose.h"
 #include "ployzctl/client/secrets/reader.h"
 #include "ployzctl/cluster/access/access.h"
+#include "ployzctl/cluster/access/variables.h"
 #include "ployzctl/core/context.h"
 
 /* --- set */
 
 struct set_options {
-	char *file;
+	char *file, *in;
 	bool raw;
 };
+#define OPTION_IN                                                                \
+	{ "in", CONFIG_STRING, offsetof(struct set_options, in), NULL, "FILE", \
+	  "the env file that has the variable, if that is not clear", 0, 0 }
 static const struct config_row set_rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct set_options, file), NULL, "FILE",
 	  "file with the value (-f); by default, standard input", 0, 0 },
 	{ "raw", CONFIG_BOOL, offsetof(struct set_options, raw), NULL, NULL,
 	  "keep every byte, also of a single line of text", 0, 0 },
+	OPTION_IN,
 	CONFIG_END,
 };
 static const struct short_option set_shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -154,17 +159,41 @@ static int merge_env_file(struct secret_input *set, const char *file)
 	return 0;
 }
 
+/* Sets `variable->name` if the word names a variable, and otherwise `target`. */
+static int read_target(struct ployzctl *ctl, const struct command *command,
+		       struct variable_target *variable, struct target *target)
+{
+	const struct set_options *options = command->options;
+	int code = variable_target_read(variable, ctl, command->words[0]);
+
+	if (code || variable->name)
+		return code;
+	code = target_argument(command->words[0], TARGET_SECRET, target);
+	if (!code && options->in)
+		return session_refuse(FAILURE_INVALID, "leave it out",
+				      "cannot use --in: %s is a secret, and not a variable",
+				      command->words[0]);
+	return code;
+}
+
 int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 {
 	const struct set_options *options = command->options;
 	_cleanup_(secret_input_clear) struct secret_input set = { .ctl = ctl, .raw = options->raw };
 	_cleanup_(target_clear) struct target target = { 0 };
-	int code = target_argument(command->words[0], TARGET_SECRET, &target);
+	_cleanup_(variable_target_clear) struct variable_target variable = { 0 };
+	int code = read_target(ctl, command, &variable, &target);
 
-	set.ns = target.ns;
-	set.name = target.name;
+	set.ns = variable.name ? variable.ns : target.ns;
+	set.name = variable.name ?: target.name;
+	if (!code && streq(set.name, SECRET_VARIABLES))
+		code = session_refuse(FAILURE_INVALID, "name one variable, as in NS/API_KEY",
+				      "cannot store secret %s/%s: it holds the project's variables",
+				      set.ns, set.name);
 	if (!code)
 		code = secret_input_read(&set, options->file, "Value: ");
+	if (!code && variable.name)
+		return variable_set(&variable, options->in, &set);
 	if (!code && streq(set.name, SECRET_BRANCH_ENV))
 		code = merge_env_file(&set, options->file ?: "stdin");
 	return code ? code : secret_input_store(&set);
@@ -194,8 +223,10 @@ static void add_row(struct table *table, const struct secret *secret, const char
 }
 
 /* Prints the wire object without the sealed value and keys. */
-static void print_json(struct secret *secret)
+static void print_json(struct secret *secret, const struct variable_rows *rows)
 {
+	json_t *json = NULL, *variables = NULL;
+
 	for (size_t i = 0; i < secret->n_versions; i++) {
 		struct secret_version *version = &secret->versions[i];
 
@@ -203,10 +234,16 @@ static void print_json(struct secret *secret)
 		for (size_t j = 0; j < version->n_recipients; j++)
 			free(steal(version->recipients[j].key));
 	}
-	session_json(&secret_schema, secret);
+	json = codec_encode(&secret_schema, secret);
+	if (rows->count && streq(secret->name, SECRET_VARIABLES))
+		json_object_set_new(json, "variables", variables = json_array());
+	for (size_t i = 0; variables && i < rows->count; i++)
+		json_array_append_new(variables, codec_encode(&variable_row_schema, &rows->items[i]));
+	session_json_value(json);
 }
 
-static void print_list(const struct ployzctl *ctl, const struct secrets *list, bool registries)
+static void print_list(const struct ployzctl *ctl, const struct secrets *list, bool registries,
+		       const struct variable_rows *rows)
 {
 	struct secret *const *secrets = list->items;
 	const char *const heading[] = { registries ? "REGISTRY" : "SECRET",
@@ -227,9 +264,9 @@ static void print_list(const struct ployzctl *ctl, const struct secrets *list, b
 		 * record of uses. */
 		if (!label || streq(label, SECRET_USES) || !secrets[i]->n_versions)
 			continue;
-		if (ctl->options.json)
-			print_json(secrets[i]);
-		else
+		if (ctl->options.json && (rows->count || !streq(label, SECRET_VARIABLES)))
+			print_json(secrets[i], rows);
+		else if (!streq(label, SECRET_VARIABLES))
 			add_row(&table, secrets[i], label);
 	}
 	if (!ctl->options.json)
@@ -242,6 +279,8 @@ int secret_list(struct ployzctl *ctl, const char *ns, bool registries)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(secrets_clear) struct secrets list = { 0 };
+	_cleanup_(variable_rows_clear) struct variable_rows rows = { 0 };
+	bool has_project = false;
 	int code = session_open(ctl);
 
 	if (code)
@@ -249,8 +288,15 @@ int secret_list(struct ployzctl *ctl, const char *ns, bool registries)
 	if (secrets_read(ctl, ns, NULL, &list, &failure) < 0 ||
 	    (ns && !list.count && namespace_check(ctl, ns, &failure) < 0))
 		return await_report(ctl, &failure);
-	print_list(ctl, &list, registries);
-	return EXIT_DONE;
+	for (size_t i = 0; ns && !registries && i < list.count; i++)
+		has_project |= list.items[i]->n_versions && secret_is_generated(list.items[i]->name);
+	code = has_project ? variable_rows_read(ctl, ns, &rows) : 0;
+	print_list(ctl, &list, registries, &rows);
+	if (rows.count && !ctl->options.json) {
+		terminal_line(stdout, "%s", "");
+		variable_rows_print(&rows, ns);
+	}
+	return code;
 }
 
 int verb_secret_ls(struct ployzctl *ctl, const struct command *command)
@@ -308,15 +354,33 @@ int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 	return code ?: print_stored(ctl, stored);
 }
 
+static const struct config_row rm_rows[] = { OPTION_YES(""), OPTION_IN, CONFIG_END };
+const struct verb_options options_secret_rm = { rm_rows, sizeof(struct set_options), NULL };
+
+static int remove_variable(struct variable_target *variable, const char *file)
+{
+	_cleanup_free_ char *question =
+		xasprintf("Remove variable %s/%s with the next deploy?", variable->ns, variable->name);
+	_cleanup_free_ char *what = xasprintf("remove variable %s/%s", variable->ns, variable->name);
+	int code = 0;
+
+	if (!session_confirm(variable->namespace.reader.ctl->options.yes, question, what, &code))
+		return code;
+	return variable_change(variable, file, NULL);
+}
+
 int verb_secret_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_free_ char *question = NULL, *what = NULL;
 	_cleanup_(target_clear) struct target target = { 0 };
-	int code = target_argument(command->words[0], TARGET_SECRET, &target);
+	_cleanup_(variable_target_clear) struct variable_target variable = { 0 };
+	int code = read_target(ctl, command, &variable, &target);
 	const char *ns = target.ns, *name = target.name;
 
 	if (code)
 		return code;
+	if (variable.name)
+		return remove_variable(&variable, ((const struct set_options *)command->options)->in);
 	if (streq(name, SECRET_BRANCH_ENV))
 		terminal_line(stderr,
 			      "warning: without this secret, the next deploy gives %s the values "

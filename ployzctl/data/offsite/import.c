@@ -177,6 +177,23 @@ static const struct secret_version *own_last(const struct arriving *arriving)
 	return last;
 }
 
+/* No manifest names the version of the variables that is in force, so all of them are needed. */
+static int import_variables(struct arriving *arriving)
+{
+	const struct secret *saved = arriving->saved;
+	int code = 0;
+
+	for (size_t i = 0; !code && i + 1 < saved->n_versions; i++) {
+		_cleanup_(plain_clear) struct plain plain = { .value = NULL };
+
+		plain_open(&plain, saved, &saved->versions[i],
+			   arriving->importing->recovery->log_key);
+		if (plain.value)
+			code = store_version(arriving, &saved->versions[i], &plain);
+	}
+	return code;
+}
+
 /* Imports the versions that the manifest uses, and then the last version, which later deploys take.
  * The cluster's own last value stays the last, because the value in the backup may have been
  * revoked. */
@@ -191,6 +208,8 @@ static int import_secret(struct arriving *arriving, struct manifest *manifest)
 
 	plain_open(&plain, saved, last,
 		   own ? importing->ctl->context.key : importing->recovery->log_key);
+	if (!own && streq(saved->name, SECRET_VARIABLES))
+		code = import_variables(arriving);
 	for (size_t i = 0; !code && i < saved->n_versions; i++)
 		code = import_used(arriving, &saved->versions[i], manifest, own,
 				   !own || plain.value);

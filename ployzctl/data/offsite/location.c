@@ -99,7 +99,7 @@ void location_clear(struct location *location)
 
 /* The permitted variables. S3 requires both keys, because restic would otherwise take credentials
  * from the machine or its metadata service. */
-static const struct variable {
+static const struct location_variable {
 	const char *name;
 	enum location_kind kind;
 	bool required;

@@ -41,7 +41,7 @@ bool branch_loses_env_file(const struct secret *stored, const struct pairs *give
 
 char **branch_replaced_secrets(const struct branch_values *b)
 {
-	char **names = strv_copy((char *[]){ SECRET_BRANCH_ENV, NULL });
+	char **names = strv_copy((char *[]){ SECRET_BRANCH_ENV, SECRET_VARIABLES, NULL });
 
 	for (const struct map_item *i = NULL; (i = map_next(&b->values.made, i));)
 		strv_push(&names, xstrdup(i->key));

@@ -17,6 +17,7 @@ void branch_values_init(struct branch_values *b, struct ployzctl *ctl, const cha
 void branch_values_clear(struct branch_values *b)
 {
 	secret_copies_free(b->copies);
+	stored_variables_free(b->stored);
 	strv_free(b->used);
 	values_clear(&b->values);
 	pairs_free(&b->given);
@@ -84,9 +85,30 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 		if (values_are_used(manifest, b->source.stored.items[i]->name))
 			strv_push(&b->used, xstrdup(b->source.stored.items[i]->name));
 	code = own_check_stored(&b->own, &b->values);
-	if (!code)
-		own_warn_unused(&b->own, &b->values);
-	return code;
+	if (code)
+		return code;
+	own_warn_unused(&b->own, &b->values);
+	/* Without them, a deploy to the branch recovers what its revision has. */
+	if (reader_secret(&b->source, SECRET_VARIABLES) && !failure_is_set(&b->source.failure)) {
+		b->stored = stored_read(&b->parent, NULL, manifest);
+		failure_clear(&b->source.failure);
+	}
+	return 0;
+}
+
+static int copy_variables(struct branch_values *b)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secret_set_freep) struct secret_set *set = NULL;
+
+	if (!b->stored || !b->stored->version || b->stored->is_unread)
+		return 0;
+	stored_for_branch(b->stored, &b->own, &b->values);
+	set = stored_seal(&b->target, b->stored, b->values.manifest, &failure);
+	if (!set)
+		return await_report(b->target.ctl, &failure);
+	secret_copies_add(b->copies, set, true);
+	return 0;
 }
 
 static int copy_secrets(struct branch_values *b, bool replace_own)
@@ -107,7 +129,7 @@ static int copy_secrets(struct branch_values *b, bool replace_own)
 			set->origin = SECRET_COPIED;
 		secret_copies_add(b->copies, set, is_new && set->origin == SECRET_COPIED);
 	}
-	return code;
+	return code ?: copy_variables(b);
 }
 
 int branch_values_apply(struct branch_values *b, bool replace_own)

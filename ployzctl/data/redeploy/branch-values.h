@@ -3,14 +3,15 @@
 #ifndef PLOYZ_PLOYZCTL_BRANCH_VALUES_H
 #define PLOYZ_PLOYZCTL_BRANCH_VALUES_H
 
-#include "ployzctl/client/values/values.h"
+#include "ployzctl/client/values/stored.h"
 
 struct branch_values {
 	struct secret_reader source, target;
 	struct own_values own, parent; /* `parent` is of a source that is a branch too */
 	struct pairs given;	       /* by --env-file */
 	struct values values;
-	char **used; /* the secrets in the source's manifest */
+	struct stored_variables *stored; /* of the source, and then of the branch */
+	char **used;			 /* the secrets in the source's manifest */
 	struct secret_copies *copies;
 };
 void branch_values_init(struct branch_values *b, struct ployzctl *ctl, const char *source,

@@ -5,7 +5,7 @@
 
 struct rollback_options {
 	int64_t to;
-	bool current, with_data, no_port_check;
+	bool current, with_data, no_port_check, accept_variables;
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct rollback_options, to), NULL, "N",
@@ -14,6 +14,9 @@ static const struct config_row rows[] = {
 	  "deploy the committed revision again, to start the instances that it lacks", 0, 0 },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
+	{ "accept-variables", CONFIG_BOOL, offsetof(struct rollback_options, accept_variables),
+	  NULL, NULL, "also return to the variables and secrets that have been replaced since", 0,
+	  0 },
 	{ "no-port-check", CONFIG_BOOL, offsetof(struct rollback_options, no_port_check), NULL,
 	  NULL, HELP_NO_PORT_CHECK, 0, 0 },
 	OPTION_YES(" before removing all services, replacing data or starting without it"),
@@ -126,6 +129,10 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, &revisions, &failure) < 0)
 		return await_report(ctl, &failure);
+	if (options->with_data)
+		values.earlier = EARLIER_WITH_DATA;
+	else if (options->accept_variables)
+		values.earlier = EARLIER_ACCEPTED;
 	code = rollback_prepare(&task, ns, &revisions, &values);
 	if (!code && values.is_changed && options->with_data)
 		code = session_refuse(
@@ -135,15 +142,17 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 			"cannot roll back branch %s with its data: revision %lld lacks the "
 			"branch's newer values",
 			ns, (long long)revision->number);
-	if (!code && values.is_changed)
-		code = rollback_prepare_changed(&task, &values.values);
+	if (!code)
+		code = rollback_take_values(&task, &values);
 	if (code)
 		return code;
-	if (options->with_data)
-		return restore_revision(ctl, revision, revisions.items[1].content);
+	if (options->with_data) {
+		code = restore_revision(ctl, revision, revisions.items[1].content);
+		return code || ctl->options.dry_run ? code : rollback_store_values(&values);
+	}
 	task.no_port_check = options->no_port_check;
 	code = deploy_task_run(&task);
-	if (task.committed && values.is_changed)
+	if (task.committed && (values.is_changed || values.kept))
 		record_store(&values.values);
 	if ((!code || task.committed) && !ctl->ended && !options->current && !values.is_changed &&
 	    task.plan->changes)

@@ -12,6 +12,7 @@
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/app/project/watch.h"
 #include "ployzctl/automation/protect/protect.h"
+#include "ployzctl/cluster/access/variables.h"
 #include "ployzctl/cluster/machines/drain.h"
 #include "ployzctl/data/offsite/offsite.h"
 #include "ployzctl/data/redeploy/rehearsal.h"
@@ -86,7 +87,8 @@ OBJECT(difference, HAS("namespace", NAME), HAS("part", STRING), MAY_HAVE("field"
 OBJECT(recipient, HAS_ALL(recipient_schema), LACKS("key"));
 OBJECT(secret_version, HAS_ALL(secret_version_schema), LACKS("sealed"),
        MAY_HAVE("recipients", LIST, OF(recipient_output)));
-OBJECT(secret, HAS_ALL(secret_schema), MAY_HAVE("versions", LIST, OF(secret_version_output)));
+OBJECT(secret, HAS_ALL(secret_schema), MAY_HAVE("versions", LIST, OF(secret_version_output)),
+       MAY_HAVE("variables", LIST, OF(variable_row_schema)));
 OBJECT(image, HAS_ALL(stored_image_schema), HAS("machine", NAME), HAS("state", STRING),
        HAS("needed_by", STRV));
 OBJECT(pushed, HAS_ALL(agent_prepared_schema), HAS("machine", NAME));

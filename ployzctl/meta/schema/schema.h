@@ -2,8 +2,8 @@
  * most editors support). The files *.json are copies of its output, because a cross-build cannot
  * run ployzctl; `UPDATE=1 tests/program/ployzctl/schemas.t` rewrites them.
  *
- * It may use core/, diagnosis/, project/, redeploy/, offsite/, machines/, inspect/, overview/,
- * protect/ and lib/. */
+ * It may use core/, diagnosis/, project/, redeploy/, offsite/, access/, machines/, inspect/,
+ * overview/, protect/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_SCHEMA_H
 #define PLOYZ_PLOYZCTL_SCHEMA_H
 

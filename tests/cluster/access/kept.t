@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: long, 30 s; needs: clients
-# A job deploys without the project's secret files, and own values outlast a failed branch.
+# A job deploys without the project's secret files, replaced values stay away, and own values outlast a failed branch.
 # shellcheck disable=SC2016 # the variables are those of Compose and of the containers
 . tests/cluster/access/access.sh
 
@@ -52,49 +52,60 @@ add_key reader --read-only
 prepared production
 
 checkout
-fails 'required variable KEY' ctl deploy
+should ctl plan
+prints '^kept from namespace shop: HOST, KEY, MAIL, PASSWORD, URL, app.env, .*file.txt'
 should ctl plan --keep-variables
-prints '^kept from the committed revision: EMPTY, KEY, LINE, MAIL, PASSWORD, URL, secret compose-file-tls-key, secret compose-secret-file$'
-should key reader plan --keep-variables
+should key reader plan
 checkout s/one/two/
-KEY=second-key should ctl deploy --keep-variables
-lacks 'first-key|earlier value'
+KEY=second-key should ctl deploy
+lacks 'first-key'
 runs_with shop EDITION=two KEY=second-key URL=https://live.test/ MAIL=live LOGIN=shop:password@db LINE=of-file EMPTY= \
 	file-value password tls-value
-case_result 'a deploy keeps what it is not given'
+checkout 's/EDITION: one/COPY: ${KEY}${NEW}/; s/@db/@other/; s/\[file,/[{source: file, target: other},/'
+should ctl deploy
+runs_with shop COPY=second-key LOGIN=shop:password@other file-value
+case_result 'a deploy keeps what it is not given, also in a new or a changed place'
 
-refused() { # refused REGEX SCRIPT
-	checkout "$2"
-	fails "$1" ctl deploy --keep-variables
-	lacks 'second-key|password'
-}
-refused 'variable KEY: .web env COPY. is new' 's/EDITION: one/COPY: ${KEY}/'
-refused 'variable NEW: .web env COPY. is new' 's/EDITION: one/COPY: ${NEW}/'
-refused 'variable PASSWORD: .web env LOGIN. has changed' s/@db/@other/
-refused 'variable KEY: its value is not secret here' 's/site:1/site:${KEY}/'
-refused 'variable KEY: its value is not secret here' 's/env_file:/labels: [a=$KEY]\n    &/'
-refused 'variable KEY: its value is not secret here' 's/env_file:/build: {args: [KEY]}\n    &/'
-refused 'cannot read file.txt' 's/\[file,/[{source: file, target: other},/'
-case_result 'refused: a kept value in a new, a changed or a readable place'
+for edit in 's/site:1/site:${KEY}/' 's/env_file:/labels: [a=$KEY]\n    &/' 's/env_file:/build: {args: [KEY]}\n    &/'; do
+	checkout "$edit"
+	fails 'variable KEY: its value is secret so far' ctl deploy
+	lacks 'second-key'
+done
+case_result 'refused: a kept value in a readable place'
 
 original
 key reader plan >"$work/output" 2>&1
-lacks earlier
-should ctl deploy --dry-run
-prints '^warning: variable KEY returns to an earlier value'
+lacks replaced
+fails 'KEY would return to a value that has been replaced' ctl deploy --yes
 KEY=third-key should ctl deploy --dry-run
-lacks earlier
-case_result 'an old .env causes a warning, but not for a read-only key'
+case_result 'an old .env is refused, and a read-only key learns nothing of that'
+
+should ctl rollback shop --to 1
+prints '^these keep their newest values: KEY;'
+runs_with shop EDITION=one KEY=second-key
+should ctl ns history shop
+prints rollback
+checkout
+set_secret shop/MAIL by-hand
+should ctl secret ls shop
+prints '^shop/MAIL .next deploy. .* web '
+should key reader secret ls shop
+prints '^shop/KEY '
+should ctl deploy
+runs_with shop MAIL=by-hand KEY=second-key
+fails 'differs only in values that have been replaced: MAIL' ctl rollback shop
+should ctl rollback shop --accept-variables
+runs_with shop MAIL=live KEY=second-key
+case_result 'a rollback keeps the newest values, and `secret set` changes one'
 
 checkout s/one/preview/
 echo HOST=own.test >"$work/own.env"
 should key ci branch shop pr-1 --env-file "$work/own.env" --env web/PASSWORD=own
-prints 'committed revision'
-should key ci deploy --namespace pr-1 --keep-variables
+should key ci deploy --namespace pr-1
 runs_with pr-1 EDITION=preview KEY=second-key URL=https://own.test/ LOGIN=shop:own@db LINE=of-file file-value
-should key ci plan --namespace pr-1 --keep-variables
+should key ci plan --namespace pr-1
 should key ci branch shop pr-2
-should key ci deploy --namespace pr-2 --keep-variables
+should key ci deploy --namespace pr-2
 runs_with pr-2 EDITION=preview KEY=second-key LOGIN=shop:password@db
 case_result 'a preview keeps its own committed values'
 

@@ -149,7 +149,7 @@ volume rm my_data -y|2|write shop/my-data if
 volume restore my-data old -y|1|write shop/my-data if
 offsite restore my_data -y|2|does not name
 migrate my_db --from-standby -y|2|write shop/my-db if
-secret set shop/MY_KEY|2|a name consists of
+secret set shop/My-Key|2|a name consists of
 secret set blog -f compose.yaml|2|write blog/NAME, or shop/blog if
 secret ls shop/web|0|key
 secret ls web|1|cannot find namespace web

@@ -104,23 +104,23 @@ static void replaced(const struct words *options, _unused_ const char *const *in
 }
 
 static const struct row replacements[] = {
-	{ "the source's env file is never copied", { "" }, SECRET_BRANCH_ENV },
+	{ "the source's env file is never copied", { "" }, SECRET_BRANCH_ENV "," SECRET_VARIABLES },
 	{ "nor is a secret that the branch makes",
 	  { "made=compose-a" },
-	  SECRET_BRANCH_ENV ",compose-a" },
+	  SECRET_BRANCH_ENV "," SECRET_VARIABLES ",compose-a" },
 	{ "nor one whose values it has replaced",
 	  { "name=compose-a,compose-b" },
-	  SECRET_BRANCH_ENV ",compose-a,compose-b" },
+	  SECRET_BRANCH_ENV "," SECRET_VARIABLES ",compose-a,compose-b" },
 	{ "one that it still uses is copied",
 	  { "name=compose-a uses=compose-a" },
-	  SECRET_BRANCH_ENV },
-	{ "so is one of the operator", { "name=key" }, SECRET_BRANCH_ENV },
+	  SECRET_BRANCH_ENV "," SECRET_VARIABLES },
+	{ "so is one of the operator", { "name=key" }, SECRET_BRANCH_ENV "," SECRET_VARIABLES },
 	{ "and an own one of a source that is a branch",
 	  { "name=compose-a parent=compose-a" },
-	  SECRET_BRANCH_ENV },
+	  SECRET_BRANCH_ENV "," SECRET_VARIABLES },
 	{ "an own one of the branch takes the place of the copy",
 	  { "name=compose-a own=compose-a" },
-	  SECRET_BRANCH_ENV },
+	  SECRET_BRANCH_ENV "," SECRET_VARIABLES },
 };
 
 static void consent(const struct words *options, _unused_ const char *const *input,

@@ -3,178 +3,12 @@
  * it. */
 #include "lib/model/namespace/branch-env.h"
 #include "ployzctl/client/deploy/rollback-values.h"
-#include "tests/lib/fake-cluster.h"
-
-/* --- checks */
-
-static bool should(const char *line)
-{
-	if (is_int(run_line(line), EXIT_DONE, line))
-		return true;
-	tap_show("output", cluster.output);
-	return false;
-}
-
-static void check_part(const char *text, const char *part, bool wanted, const char *what)
-{
-	if (!ok((strstr(text, part) != NULL) == wanted, "  %s %s `%.*s`", what,
-		wanted ? "has" : "lacks", (int)strcspn(part, "\n"), part))
-		tap_show("text", text);
-}
-
-static void prints(const char *part)
-{
-	check_part(cluster.output, part, true, "the output");
-}
-
-static void omits(const char *part)
-{
-	check_part(cluster.output, part, false, "the output");
-}
-
-static void changes_nothing(const char *line, int code)
-{
-	const size_t before = cluster.n_logged;
-
-	if (!is_int(run_line(line), code, line))
-		tap_show("output", cluster.output);
-	is_int((long long)(cluster.n_logged - before), 0, "  nothing is stored");
-}
-
-static void refuses(const char *line, int code, const char *reason)
-{
-	changes_nothing(line, code);
-	prints(reason);
-}
-
-/* Returns what a container gets, or NULL if its start would fail. The caller frees it. */
-static char *value_of(const char *ns, const struct setting *setting)
-{
-	_cleanup_(secret_freep) struct secret *secret =
-		setting->secret ? stored_secret(ns, setting->secret) : NULL;
-	_cleanup_free_ char *text =
-		secret ? unseal(&(struct secret_about){ ns, secret->name, setting->version },
-				secret_version(secret, setting->version))
-		       : xstrdup(setting->text);
-	_cleanup_json_ json_t *fields = text && setting->field ? json_loads(text, 0, NULL) : NULL;
-
-	return setting->field ? xstrdup(json_string_value(json_object_get(fields, setting->field)))
-			      : steal(text);
-}
-
-static void add_values(const char *ns, const struct service *service,
-		       const struct settings *settings, char ***lines)
-{
-	for (size_t i = 0; i < settings->count; i++) {
-		_cleanup_free_ char *value = value_of(ns, &settings->items[i]);
-
-		if (!strv_contains(service->expand, settings->items[i].key))
-			strv_push(lines, xasprintf("%s %s=%s", service->name,
-						   settings->items[i].key, value ?: "MISSING"));
-	}
-}
-
-static void add_command(const char *ns, const struct service *service, char ***lines)
-{
-	for (char **word = service->command; word && *word; word++) {
-		_cleanup_free_ char *key =
-			str_starts(*word, "$(") ? xstrndup(*word + 2, strlen(*word) - 3) : NULL;
-		_cleanup_free_ char *value =
-			strv_contains(service->expand, key ?: "")
-				? value_of(ns, settings_get(&service->env, key))
-				: xstrdup(*word);
-
-		strv_push(lines, xasprintf("%s runs %s", service->name, value ?: "MISSING"));
-	}
-}
-
-/* Returns the sorted variables, files and words of the committed revision. The caller frees it. */
-static char *values_of(const char *ns)
-{
-	_cleanup_(release_freep) struct release *release = stored_release(ns);
-	_cleanup_(strv_freep) char **lines = NULL;
-	_cleanup_free_ char *text = NULL;
-
-	for (size_t i = 0; release && i < release->manifest->n_services; i++) {
-		const struct service *service = &release->manifest->services[i];
-
-		add_values(ns, service, &service->env, &lines);
-		add_values(ns, service, &service->files, &lines);
-		add_command(ns, service, &lines);
-	}
-	strv_sort(lines);
-	text = strv_join(lines, "\n");
-	return xasprintf("%s\n", text);
-}
-
-static void runs_with(const char *ns, const char *expected)
-{
-	_cleanup_free_ char *values = values_of(ns), *name = xasprintf("  the values of %s", ns);
-
-	is(values, expected, name);
-}
-
-static void branch_gets(const char *ns, const char *part)
-{
-	_cleanup_free_ char *values = values_of(ns);
-
-	check_part(values, part, true, ns);
-}
-
-static void add_versions(const struct secret *secret, struct strbuf *text)
-{
-	for (size_t i = 0; i < secret->n_versions; i++) {
-		const struct secret_about about = { secret->ns, secret->name,
-						    secret->versions[i].version };
-		_cleanup_free_ char *value = unseal(&about, &secret->versions[i]);
-
-		strbuf_printf(text, "%s: %s\n", secret->name, value);
-	}
-}
-
-/* Checks the committed manifest and all versions of all secrets of the namespace. */
-static void stores(const char *ns, const char *part, bool wanted)
-{
-	_cleanup_(release_freep) struct release *release = stored_release(ns);
-	_cleanup_free_ char *manifest = release ? codec_print(&release_schema, release) : NULL;
-	_cleanup_(secrets_clear) struct secrets all = { 0 };
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
-
-	secrets_read(NULL, ns, NULL, &all, NULL);
-	strbuf_printf(&text, "%s\n", manifest ?: "");
-	for (size_t i = 0; i < all.count; i++)
-		add_versions(all.items[i], &text);
-	check_part(text.text, part, wanted, "the store");
-}
+#include "tests/lib/value-checks.h"
 
 static void is_branch_with(const char *ns, const char *expected)
 {
 	runs_with(ns, expected);
 	stores(ns, "canary", false);
-}
-
-/* --- steps */
-
-static void set_secret(const char *name, const char *value)
-{
-	_cleanup_free_ char *line = xasprintf("secret set %s -f value", name);
-
-	write_file("value", value);
-	should(line);
-}
-
-/* Does what `ns rm` does, which also removes the secrets if it has `--volumes`. */
-static void remove_namespace(const char *ns, bool with_secrets)
-{
-	_cleanup_(head_freep) struct head *before = stored_head(ns);
-
-	store_head(&(struct head){ .ns = before->ns,
-				   .revision = before->revision + 1,
-				   .deploy = "removal",
-				   .verb = "remove",
-				   .lineage = before->lineage });
-	if (with_secrets)
-		secret_copies_remove(&(struct ployzctl){ .machine = "m1" }, ns);
 }
 
 #define SHOP                                                            \
@@ -193,10 +27,10 @@ static void remove_namespace(const char *ns, bool with_secrets)
 	"    secrets: [file, variable]\n"                               \
 	"  worker:\n"                                                   \
 	"    image: worker:1\n"                                         \
-	"    environment: {LEVEL: '${LEVEL}'}\n"                        \
+	"    environment: {LOG_VERSION: '${LOG_VERSION}'}\n"            \
 	"configs: {app: {content: 'config ${KEY}'}}\n"                  \
 	"secrets: {file: {file: key.txt}, variable: {environment: KEY}}\n"
-#define DOTENV(level) "KEY=canary-key\nHOST=canary.db\nNAME=shop\nLEVEL=" level "\n"
+#define DOTENV(level) "KEY=canary-key\nHOST=canary.db\nNAME=shop\nLOG_VERSION=" level "\n"
 #define PRODUCTION(level)                          \
 	"web /app.conf=config canary-key\n"        \
 	"web /run/secrets/file=canary-file\n"      \
@@ -207,7 +41,7 @@ static void remove_namespace(const char *ns, bool with_secrets)
 	"web URL=pg://canary-key@canary.db/shop\n" \
 	"web runs --key=canary-key\n"              \
 	"web runs canary.cache\n"                  \
-	"worker LEVEL=" level "\n"
+	"worker LOG_VERSION=" level "\n"
 #define OWN(key, level)                       \
 	"web /app.conf=config " key "\n"      \
 	"web /run/secrets/file=own-file\n"    \
@@ -222,7 +56,7 @@ static void remove_namespace(const char *ns, bool with_secrets)
 	"web runs --key=" key "\n"            \
 	"web runs test.cache\n"               \
 	"worker HOST=test.db\n"               \
-	"worker LEVEL=" level "\n"
+	"worker LOG_VERSION=" level "\n"
 #define BRANCH "branch shop pr --env HOST=test.db --env web/CACHE=test.cache --env-file own.env"
 
 static void begin_shop(void)
@@ -247,7 +81,7 @@ static void begin_branch(void)
 static void later_deploys(void)
 {
 	begin_branch();
-	prints("shared with shop: LEVEL, MODE, NAME\n");
+	prints("shared with shop: LOG_VERSION, MODE, NAME\n");
 	prints("nothing in the project uses variable KYE");
 	is_branch_with("pr", OWN("own", "info"));
 	check_part(cluster.last_request, "=own", false, "the manifest");
@@ -265,7 +99,7 @@ static void later_deploys(void)
 	is_branch_with("pr", OWN("own", "debug"));
 
 	/* A fresh checkout lacks the values that the branch replaces. */
-	write_file(".env", "NAME=shop\nLEVEL=warn\n");
+	write_file(".env", "NAME=shop\nLOG_VERSION=warn\n");
 	unlink("key.txt");
 	should("deploy --namespace pr");
 	is_branch_with("pr", OWN("own", "warn"));
@@ -297,7 +131,7 @@ static void rollbacks(void)
 	should("rollback pr --to 2");
 	is_branch_with("pr", OWN("third", "debug"));
 	should("branch pr child --env NAME=other");
-	branch_gets("child", "web URL=pg://third@test.db/other\n");
+	gets_value("child", "web URL=pg://third@test.db/other\n");
 	cluster_end();
 }
 
@@ -309,8 +143,8 @@ static void rollback_with_both_kinds(void)
 	should("deploy --namespace pr");
 	set_secret("pr/ployz-branch-env", "KEY=second\n");
 	should("rollback pr");
-	branch_gets("pr", "web KEY=readable\n");
-	branch_gets("pr", "web URL=pg://readable@canary.db/shop\n");
+	gets_value("pr", "web KEY=readable\n");
+	gets_value("pr", "web URL=pg://readable@canary.db/shop\n");
 	cluster_end();
 }
 
@@ -332,17 +166,18 @@ static void values_after_the_branch(void)
 {
 	begin_shop();
 	should("branch shop pr");
-	prints("shared with shop: HOST, KEY, LEVEL, MAIL, MAIL_HOST, MODE, NAME, URL, secret ");
+	prints("shared with shop: HOST, KEY, LOG_VERSION, MAIL, MAIL_HOST, MODE, NAME, URL, "
+	       "secret ");
 	runs_with("pr", PRODUCTION("info"));
 	set_secret("pr/ployz-branch-env", "KEY=own\n");
 	set_secret("pr/compose-secret-file", "own-file");
 	should("deploy --namespace pr");
 	should("rollback pr --to 1");
-	branch_gets("pr",
-		    "web /run/secrets/file=own-file\nweb /run/secrets/variable=own\nweb KEY=own\n");
+	gets_value("pr",
+		   "web /run/secrets/file=own-file\nweb /run/secrets/variable=own\nweb KEY=own\n");
 	set_secret("pr/compose-env-web", "{\"URL\":\"whole\"}");
 	should("deploy --namespace pr");
-	branch_gets("pr", "web URL=whole\n");
+	gets_value("pr", "web URL=whole\n");
 
 	set_secret("pr/ployz-branch-env", "TAG=2\n");
 	refuses("rollback pr --to 1", EXIT_USAGE, "variable TAG: the project also uses it");
@@ -394,7 +229,7 @@ static void unattended_rollback(void)
 	is_int(run_with(roll_back_unattended, "pr"), EXIT_DONE, "an unattended rollback");
 	is_branch_with("pr", OWN("second", "info"));
 	should("branch pr child --env NAME=other");
-	branch_gets("child", "web URL=pg://second@test.db/other\n");
+	gets_value("child", "web URL=pg://second@test.db/other\n");
 	cluster_end();
 }
 
@@ -411,7 +246,7 @@ static void revision_of_older_version(void)
 	commit(&(struct deploy_request){
 		.deploy = "older", .verb = "deploy", .manifest = release->manifest });
 	should("deploy --namespace pr");
-	branch_gets("pr", "web URL=pg://own@canary.db/shop\n");
+	gets_value("pr", "web URL=pg://own@canary.db/shop\n");
 	refuses("rollback pr --to 2", EXIT_FAILED, "may have the source's value of KEY");
 	cluster_end();
 }
@@ -534,21 +369,21 @@ static void removed_machine(void)
 {
 	cluster_begin();
 	add_machine("m2");
-	write_file("compose.yaml",
-		   "name: shop\nservices:\n  web:\n    image: a\n"
-		   "    environment: {URL: 'password=${KEY} host=${HOST}', LEVEL: '${LEVEL}'}\n");
-	write_file(".env", "KEY=old\nHOST=first\nLEVEL=info\n");
+	write_file("compose.yaml", "name: shop\nservices:\n  web:\n    image: a\n"
+				   "    environment: {URL: 'password=${KEY} host=${HOST}', "
+				   "LOG_VERSION: '${LOG_VERSION}'}\n");
+	write_file(".env", "KEY=old\nHOST=first\nLOG_VERSION=info\n");
 	should("deploy");
 	store_member("m2", "removed");
-	write_file(".env", "KEY=old\nHOST=second\nLEVEL=debug\n");
+	write_file(".env", "KEY=old\nHOST=second\nLOG_VERSION=debug\n");
 	should("deploy");
 	prints("the removed machine m2 could decrypt KEY in URL of shop/compose-env-web too");
-	write_file(".env", "KEY=new\nHOST=second\nLEVEL=debug\n");
+	write_file(".env", "KEY=new\nHOST=second\nLOG_VERSION=debug\n");
 	should("deploy");
 	omits("could decrypt");
-	write_file(".env", "KEY=new\nHOST=second\nLEVEL=info\n");
+	write_file(".env", "KEY=new\nHOST=second\nLOG_VERSION=info\n");
 	should("deploy");
-	prints("could decrypt LEVEL of");
+	prints("could decrypt LOG_VERSION of");
 	cluster_end();
 }
 
@@ -578,9 +413,10 @@ static void refusals(void)
 static void record_of_another_revision(void)
 {
 	begin_shop();
-	write_file(".env", "KEY=canary-much-longer-key\nHOST=canary.db\nNAME=shop\nLEVEL=info\n");
+	write_file(".env",
+		   "KEY=canary-much-longer-key\nHOST=canary.db\nNAME=shop\nLOG_VERSION=info\n");
 	should("deploy");
-	should("rollback shop");
+	should("rollback shop --accept-variables");
 	runs_with("shop", PRODUCTION("info"));
 	set_secret("pr/compose-secret-file", "own-file");
 	should(BRANCH);
@@ -645,7 +481,7 @@ static void deployed_values(void)
 	should("branch shop pr");
 	write_file(".env", DOTENV("debug"));
 	should("deploy");
-	prints("env.LEVEL");
+	prints("env.LOG_VERSION");
 	should("deploy --namespace pr");
 	remove_namespace("pr", true);
 	should("branch shop pr");
@@ -703,39 +539,6 @@ static void deploy_after_failed_branch(void)
 
 /* --- a checkout without the secret files */
 
-static void kept_variables(void)
-{
-	begin_branch();
-	ok(unlink(".env") == 0 && unlink("key.txt") == 0, "the secret files are absent");
-	refuses("deploy", EXIT_USAGE, "is not set now");
-	should("deploy --keep-variables");
-	prints("kept from the committed revision: HOST, KEY, LEVEL, NAME, secret "
-	       "compose-secret-file");
-	runs_with("shop", PRODUCTION("info"));
-	write_file(".env", "LEVEL=debug\n");
-	should("deploy --namespace pr --keep-variables");
-	is_branch_with("pr", OWN("own", "debug"));
-	write_file(".env", "HOST=other\n");
-	refuses("deploy --keep-variables", EXIT_USAGE, "`web env URL` has changed");
-	cluster_end();
-}
-
-static void earlier_values(void)
-{
-	begin_shop();
-	write_file(".env", DOTENV("debug"));
-	should("deploy");
-	omits("earlier value");
-	write_file(".env", DOTENV("info"));
-	cluster.is_read_only = true;
-	should("deploy --dry-run");
-	omits("earlier value");
-	cluster.is_read_only = false;
-	should("deploy");
-	prints("variable LEVEL returns to an earlier value");
-	cluster_end();
-}
-
 /* --- manifests */
 
 #define MANIFEST(image, more)                                                               \
@@ -763,7 +566,8 @@ static void secrets_of_manifest(void)
 
 	set_secret("shop/key", "canary-2");
 	should("deploy -f shop.yaml");
-	should("rollback shop");
+	refuses("rollback shop", EXIT_FAILED, "have been replaced: secret key");
+	should("rollback shop --accept-variables");
 	runs_with("shop", "web KEY=canary\n");
 	cluster_end();
 }
@@ -808,7 +612,7 @@ static void approved_values(void)
 	_cleanup_json_ json_t *plan = NULL;
 
 	begin_shop();
-	write_file(".env", "KEY=canary-key\nHOST=other.db\nNAME=shop\nLEVEL=info\n");
+	write_file(".env", "KEY=canary-key\nHOST=other.db\nNAME=shop\nLOG_VERSION=info\n");
 	changes_nothing("deploy --dry-run", EXIT_DONE);
 	prints("env.URL");
 	omits("env.KEY");
@@ -816,7 +620,7 @@ static void approved_values(void)
 	plan = json_loads(strstr(cluster.output, "{\"") ?: "", 0, NULL);
 	line = xasprintf("deploy --approved %s",
 			 json_string_value(json_object_get(plan, "digest")));
-	write_file(".env", "KEY=canary-key\nHOST=third.db\nNAME=shop\nLEVEL=info\n");
+	write_file(".env", "KEY=canary-key\nHOST=third.db\nNAME=shop\nLOG_VERSION=info\n");
 	is_int(run_line(line), EXIT_STALE, "an approved plan does not store other values");
 	stores("shop", "third.db", false);
 	cluster_end();
@@ -848,8 +652,6 @@ int main(void)
 	own_secret_without_effect();
 	failed_branch();
 	deploy_after_failed_branch();
-	kept_variables();
-	earlier_values();
 	secrets_of_manifest();
 	promotion();
 	approved_values();
