@@ -18,6 +18,7 @@ struct gathering {
 	uint64_t probed_usec; /* when the probes were sent */
 	/* Unfinished parts: the manifests and the probes; and then the copies and the witnesses. */
 	size_t waiting;
+	bool measured; /* the volumes were measured for a second plan */
 	char **images; /* images whose ids the probes must report */
 };
 
@@ -36,6 +37,33 @@ static void fail(struct gathering *g, const struct failure *failure)
 {
 	bus_call_fail(g->call, failure);
 	gather_drop(g);
+}
+
+static bool hides_data(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], WARNING_PATH_EMPTIED) ||
+		    warning_is(&plan->warning_details[i], WARNING_MOUNT_LOST))
+			return true;
+	return false;
+}
+
+/* An empty volume has no data to hide. Returns whether a second plan follows the measurement. */
+static bool measure(struct gathering *g, const struct head *head)
+{
+	_cleanup_(strv_freep) char **volumes = nullptr;
+
+	for (size_t i = 0; head && i < head->n_volumes; i++)
+		strv_push_unique(&volumes, xstrdup(head->volumes[i].name));
+	if (g->measured || !volumes || g->request->n_fills || g->request->failover)
+		return false;
+	g->measured = true;
+	g->waiting = 1;
+	inquiry_list_copies(
+		&g->inquiry,
+		&(struct volume_list){ .ns = head->ns, .volumes = volumes, .measure = true },
+		AGENT_USEC);
+	return g->inquiry.copies;
 }
 
 static void answer(struct gathering *g)
@@ -87,6 +115,8 @@ static void answer(struct gathering *g)
 	};
 	input.offsite_unknown = backups && !backups->offsite;
 	plan = plan_make(&input);
+	if (hides_data(plan) && measure(g, input.head))
+		return;
 	for (size_t i = 0; i < s->n_warnings; i++)
 		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));
 	log_write(LOG_DEBUG, &(struct log_about){ .ns = plan->ns, .deploy = g->request->deploy },
@@ -120,6 +150,22 @@ static bool lacks_volume(struct gathering *g)
 	return false;
 }
 
+/* Whether a service without slots may start. It may have left data in its image's VOLUME. */
+static bool starts_service(const struct gathering *g)
+{
+	const struct manifest *manifest = g->request->manifest;
+	const struct namespace_entry *own = snapshot_namespace(g->snapshot, manifest->ns);
+
+	for (size_t i = 0; own && own->head->revision && i < manifest->n_services; i++) {
+		const struct head_service *service =
+			head_service(own->head, manifest->services[i].name);
+
+		if (manifest->services[i].replicas && !(service && service->n_slots))
+			return true;
+	}
+	return false;
+}
+
 static void inquiry_done(void *userdata)
 {
 	struct gathering *g = userdata;
@@ -129,7 +175,7 @@ static void inquiry_done(void *userdata)
 }
 
 /* The copies are listed only if a next step may have to offer one, a drain may continue from a
- * partial one, or a restore needs the age of one. */
+ * partial one, a restore needs the age of one, or a service may start without one. */
 static void part_done(void *userdata)
 {
 	struct gathering *g = userdata;
@@ -138,7 +184,7 @@ static void part_done(void *userdata)
 	if (--g->waiting > 0)
 		return;
 	g->inquiry.done = inquiry_done;
-	if (lacks_volume(g) || g->request->n_fills ||
+	if (lacks_volume(g) || starts_service(g) || g->request->n_fills ||
 	    (g->request->relocation && g->request->relocation->volumes &&
 	     g->request->manifest->n_volumes))
 		inquiry_list_copies(&g->inquiry, &list, AGENT_USEC);

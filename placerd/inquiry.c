@@ -74,8 +74,10 @@ static void on_copies(const char *machine, const struct failure *failure, void *
 		inquiry->copies = NULL;
 		part_done(inquiry);
 	} else if (!failure) {
-		snapshot_member(inquiry->snapshot, machine)->copies =
-			codec_copy(&volume_listed_schema, listed);
+		struct member_entry *entry = snapshot_member(inquiry->snapshot, machine);
+
+		volume_listed_free(entry->copies);
+		entry->copies = codec_copy(&volume_listed_schema, listed);
 	}
 }
 

@@ -5,6 +5,11 @@
 #include "lib/model/rules/mounts.h"
 
 static constexpr uint64_t POLL_USEC = 10'000;
+static constexpr uint64_t SCAN_USEC = 5'000'000;
+
+#define NEXT_EXEC "run the command in the instance, with `ployzctl exec %s/%s -- COMMAND`"
+#define NEXT_NO_VOLUMES \
+	"; to run it without the data, and discard what it writes there, add --no-volumes"
 
 struct one_off_data {
 	struct client *client;
@@ -17,6 +22,8 @@ struct one_off_data {
 	char **entrypoint, **command; /* of the instance's container */
 	char *read_only;	      /* the target of a mount that was made so, or null */
 	struct timer *poll;
+	struct image_scan *scan; /* of the VOLUMEs of the instance's image */
+	bool scanned;
 };
 
 static void on_poll(void *client)
@@ -45,6 +52,7 @@ void one_off_data_free(struct one_off_data *data)
 {
 	engine_cancel(data->inspection);
 	timer_free(data->poll);
+	image_scans_cancel(data->scan);
 	strv_free(data->copies);
 	strv_free(data->entrypoint);
 	strv_free(data->command);
@@ -121,6 +129,46 @@ static bool may_use_copies(const struct one_off_data *data, const struct control
 	return true;
 }
 
+/* --- the VOLUMEs of the image */
+
+static void on_scanned(void *userdata)
+{
+	struct one_off_data *data = userdata;
+
+	data->scan = nullptr;
+	client_wake(data->client);
+}
+
+/* The container would get empty directories, and their files would go with it. */
+static bool may_lack_image_data(struct one_off_data *data)
+{
+	struct agentd *agentd = data->client->agentd;
+	const struct agent_start *order = data->order;
+	struct instance instance = { .id = order->instance };
+	_cleanup_(pairs_free) struct pairs written = {};
+	_cleanup_free_ char *hint = nullptr, *path = nullptr;
+
+	if (data->request->volumes == ATTACH_VOLUMES_NONE)
+		return true;
+	if (!data->scanned)
+		data->scan = image_scans_begin(agentd, nullptr, order->instance, SCAN_USEC,
+					       on_scanned, data);
+	data->scanned = true;
+	if (data->scan)
+		return false;
+	image_data_describe(agentd, &instance);
+	written = instance.image_data;
+	if (!written.count)
+		return true;
+	path = str_line(written.items[0].key);
+	hint = xasprintf(NEXT_EXEC NEXT_NO_VOLUMES, order->command.ns, order->service->name);
+	client_fail(data->client, FAILURE_REFUSED, hint,
+		    "cannot run `%.200s`: service %s/%s has data in its image's VOLUME %s, which a "
+		    "new container does not get",
+		    data->request->command[0], order->command.ns, order->service->name, path);
+	return false;
+}
+
 /* --- the other writers */
 
 static bool is_writable(const struct mount *mount)
@@ -163,18 +211,23 @@ static enum one_off_access access_beside(const struct one_off_data *data,
 static bool refuse(const struct one_off_data *data, const struct control *other,
 		   const char *command, const struct mount *mount)
 {
-	_cleanup_free_ char *exec = xasprintf("use `ployzctl exec %s/%s -- COMMAND`",
-					      other->fact->ns, other->fact->service);
+	_cleanup_free_ char *exec = xasprintf(NEXT_EXEC, other->fact->ns, other->fact->service);
 	_cleanup_free_ char *hint = xasprintf("%s%s", command ? "wait until that has ended" : exec,
-					      mount->volume ? ", or add --no-volumes" : "");
+					      mount->volume ? NEXT_NO_VOLUMES : "");
+	_cleanup_(strv_freep) char **volumes = nullptr;
+	_cleanup_free_ char *names = nullptr;
 
+	/* Any of them may have the server's files. */
+	for (char **name = other->writer.volumes; mount->volume && name && *name; name++)
+		if (service_writes(data->order->service, *name))
+			strv_push_unique(&volumes, xstrdup(*name));
+	names = volumes ? strv_join(volumes, " or ") : xstrdup(mount->volume ?: mount->bind);
 	client_fail(
 		data->client, FAILURE_REFUSED, hint,
 		"cannot run `%.200s`%s: it could be a second server on %s %s, which %s is using",
 		data->request->command[0],
 		data->request->with_entrypoint ? " with the entry point" : "",
-		mount->volume ? "volume" : "host path", mount->volume ?: mount->bind,
-		command ?: other->fact->id);
+		mount->volume ? "volume" : "host path", names, command ?: other->fact->id);
 	return false;
 }
 
@@ -259,6 +312,6 @@ bool one_off_data_poll(struct one_off_data *data, const char *container)
 
 	if (!may_use_copies(data, control, container))
 		return false;
-	data->admitted = data->admitted || admit(data, control);
+	data->admitted = data->admitted || (may_lack_image_data(data) && admit(data, control));
 	return data->admitted;
 }

@@ -12,7 +12,7 @@ int image_budget_parse(const char *text, struct image_budget *ret)
 	const size_t length = strlen(text);
 	_cleanup_free_ char *number = xstrndup(text, length ? length - 1 : 0);
 
-	*ret = (struct image_budget){ .off = streq(text, "off"), .percent = -1 };
+	*ret = (struct image_budget){ .off = !strcasecmp(text, "off"), .percent = -1 };
 	if (ret->off)
 		return 0;
 	if (length && text[length - 1] == '%')

@@ -63,8 +63,12 @@ static void add_volume(struct catalog *catalog, const char *name,
 	marks_describe(catalog->agentd, name, copy);
 	if (!copy->error)
 		copy->error = xstrdup(volume->error);
-	if (request->measure && volume->path)
-		pairs_add(&catalog->paths, copy->engine_name, volume->path);
+	if (!request->measure || !volume->path)
+		return;
+	pairs_add(&catalog->paths, copy->engine_name, volume->path);
+	/* A plan lets a service lose a volume that is empty, so that result must be new. */
+	if (request->volumes && copy->state == COPY_LIVE)
+		sizes_forget_empty(catalog->agentd->transfers.sizes, volume->path);
 }
 
 static void add_missing(struct catalog *catalog, const struct volume_copy *record)

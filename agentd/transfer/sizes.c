@@ -130,6 +130,14 @@ void sizes_forget_failure(struct sizes *sizes, const char *path)
 		size_free(map_remove(&sizes->map, path));
 }
 
+void sizes_forget_empty(struct sizes *sizes, const char *path)
+{
+	const struct size *size = map_get(&sizes->map, path);
+
+	if (size && size->result && size->result->state == VOLUME_STEP_DONE && !size->result->files)
+		size_free(map_remove(&sizes->map, path));
+}
+
 struct sizes *sizes_new(struct agentd *agentd, loop_fn changed)
 {
 	struct sizes *sizes = xcalloc(1, sizeof(*sizes));

@@ -332,6 +332,8 @@ const struct volume_step *sizes_check(struct sizes *sizes);
 void sizes_forget_check(struct sizes *sizes);
 /* Forgets the result for `path` if it is a failure, so that the next request sees a repair. */
 void sizes_forget_failure(struct sizes *sizes, const char *path);
+/* Forgets the result for `path` if it has no files, so that the next request sees a first write. */
+void sizes_forget_empty(struct sizes *sizes, const char *path);
 
 /* --- catalog.c: agentd.volume.list */
 void catalog_serve(struct bus_call *call, void *request, void *userdata);

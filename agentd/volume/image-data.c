@@ -2,6 +2,7 @@
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 #include "lib/model/manifest/path.h"
+#include "lib/model/rules/outside.h"
 
 #define FILE_MAX_BYTES (16 * 1024 * 1024)
 #define NAME_CHARACTERS 12 /* of the engine's name, which is hexadecimal */
@@ -315,13 +316,14 @@ void image_data_check(const struct agentd *agentd, struct problem_list *list)
 {
 	for (struct map_item *i = NULL; (i = map_next(&agentd->image_dirs.map, i));) {
 		const struct image_dir *dir = i->value;
-		_cleanup_free_ char *target = NULL, *name = NULL;
+		_cleanup_free_ char *target = NULL, *from = NULL, *name = NULL;
 		struct problem *problem = NULL;
 
 		if (!dir->users || !dir->written || !dir->parent)
 			continue;
 		target = str_line(dir->target);
-		name = xasprintf("%.40s-%.6s", dir->parent, dir->engine_name);
+		from = image_data_name(dir);
+		name = outside_volume_name(dir->service, from);
 		problem = problem_add(
 			list, PROBLEM_IMAGE_DATA,
 			OBJECT_OF(dir->ns, dir->service, dir->engine_name),
@@ -329,7 +331,7 @@ void image_data_check(const struct agentd *agentd, struct problem_list *list)
 				"run `ployzctl scale %s/%s=0` and `ployzctl volume adopt %s/%s "
 				"--on %s --from %s`, then mount volume %s at %s and deploy",
 				dir->ns, dir->service, dir->ns, name,
-				agentd->config->daemon.machine, dir->engine_name, name, target),
+				agentd->config->daemon.machine, from, name, target),
 			"service %s/%s has data in its image's VOLUME %s, which is not in volume "
 			"%s, so no snapshot, standby or move has it",
 			dir->ns, dir->service, target, dir->parent);

@@ -4,7 +4,7 @@
  * needs the image resolves the name, and the others fetch the same image. */
 #include "leased/phases/phases.h"
 
-#include "lib/model/rules/mounts.h"
+#include "lib/model/rules/outside.h"
 #include "lib/model/rules/room.h"
 
 /* Tests the planned action, not the current one, so that the result does not change when this phase
@@ -280,6 +280,41 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 		keep_old(r, c);
 }
 
+static bool has_unmounted_warning(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], WARNING_IMAGE_VOLUME_UNMOUNTED) &&
+		    streq(plan->warning_details[i].object, service))
+			return true;
+	return false;
+}
+
+/* Fails if the pulled image is the service's first with an unmounted VOLUME, and that lies below a
+ * mount with data. The next plan knows the image, and needs consent if data would be hidden. */
+static enum phase_result check_cover(struct rollout *r, const struct candidate *c,
+				     const struct image_seen *seen)
+{
+	_cleanup_(strv_freep) char **paths = service_unmounted(c->service, seen);
+
+	if (c->slot->digest || !c->slot->old || has_unmounted_warning(r->plan, c->service->name))
+		return PHASE_DONE;
+	for (char **path = paths; path && *path; path++)
+		for (size_t i = 0; i < c->service->n_mounts; i++) {
+			const struct mount *mount = &c->service->mounts[i];
+
+			if ((mount->volume || outside_is_host_data(mount)) &&
+			    mount_path_is_within(*path, mount->target))
+				return rollout_failf(
+					r, FAILURE_FAILED,
+					NEXT_REPEAT " for a plan that knows the image",
+					"cannot replace slot %lld of service %s: its pulled image "
+					"has the VOLUME %s, which would hide a part of %s",
+					(long long)c->slot->slot, c->service->name, *path,
+					mount->target);
+		}
+	return PHASE_DONE;
+}
+
 /* The plan could not check this, because no machine had the image. */
 static enum phase_result check_data(struct rollout *r, const struct candidate *c)
 {
@@ -331,6 +366,8 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		if (!same_image(c, r->candidates[i]))
 			continue;
+		if (check_cover(r, r->candidates[i], prepared->seen) == PHASE_FAILED)
+			return PHASE_FAILED;
 		settle(r, r->candidates[i], prepared);
 		if (check_data(r, r->candidates[i]) == PHASE_FAILED)
 			return PHASE_FAILED;

@@ -27,13 +27,36 @@ static bool is_lost_volume(const struct planning *planning, const char *name)
 	return true;
 }
 
-/* Whether the data of a committed service's mount was lost with its machines. A deploy cannot hide
- * such data. */
-static bool is_lost(const struct planning *planning, const struct head_service *service,
-		    const struct mount *old)
+/* Whether every recorded copy of the volume was measured for this plan, and has no files. */
+static bool is_empty_volume(const struct planning *planning, const char *name)
+{
+	const struct head *head = planning->input->head;
+
+	for (const struct head_volume *at = head->volumes; at < head->volumes + head->n_volumes;
+	     at++) {
+		const struct host *host =
+			streq(at->name, name) ? host_find(planning, at->machine) : nullptr;
+		const struct volume_copy *copy =
+			host && host->view->copies
+				? volume_listed_find(host->view->copies, head->ns, name,
+						     at->generation)
+				: nullptr;
+
+		if (streq(at->name, name) &&
+		    (!copy || copy->files || copy->error || copy->state != COPY_LIVE))
+			return false;
+	}
+	return true;
+}
+
+/* Whether a committed service's mount is empty, or was lost with its machines. A deploy cannot hide
+ * data there. */
+static bool has_no_data(const struct planning *planning, const struct head_service *service,
+			const struct mount *old)
 {
 	if (old->volume)
-		return is_lost_volume(planning, old->volume);
+		return is_lost_volume(planning, old->volume) ||
+		       is_empty_volume(planning, old->volume);
 	for (size_t i = 0; i < service->n_slots; i++)
 		if (host_find(planning, service->slots[i].machine))
 			return false;
@@ -54,11 +77,30 @@ static void warn(const struct placing *placing, const struct mount *mount, const
 			    mount->volume, mount->target, data));
 }
 
-/* Whether the mount covers data that was at `path`. A deeper mount that remains is not covered. */
-static bool covers(const struct service *service, const struct mount *mount, const char *path)
+static bool is_below(const char *path, const char *top)
 {
-	return mount_path_is_within(mount->target, path) ||
-	       (mount_path_is_within(path, mount->target) && !service_mounts_path(service, path));
+	return mount_path_is_within(path, top) && !mount_path_is_within(top, path);
+}
+
+/* Whether the committed service sees the files of `old` at `path`, because no other mount and no
+ * VOLUME of its image lies between them. */
+static bool shows(const struct placing *placing, const struct mount *old, const char *path)
+{
+	for (size_t i = 0; placing->before && i < placing->before->n_mounts; i++) {
+		const char *other = placing->before->mounts[i].target;
+
+		if (is_below(other, old->target) && mount_path_is_within(path, other))
+			return false;
+	}
+	return mount_path_is_within(path, old->target) &&
+	       !(is_below(path, old->target) && held_is_image_volume(placing, path));
+}
+
+/* Whether a mount at `path` covers data of `old`. A deeper mount that remains is not covered. */
+static bool covers(const struct placing *placing, const char *path, const struct mount *old)
+{
+	return shows(placing, old, path) || (mount_path_is_within(old->target, path) &&
+					     !service_mounts_path(placing->service, old->target));
 }
 
 /* Whether the committed service is this one, or may have been renamed to it. */
@@ -86,34 +128,27 @@ static void check_old_mount(const struct placing *placing, const struct mount *m
 {
 	const struct planning *planning = placing->planning;
 	const struct head_volume *record = old->volume ? volume_home(planning, old->volume) : NULL;
-	_cleanup_free_ char *data = NULL, *back = NULL;
+	_cleanup_free_ char *data = NULL;
 
-	/* A VOLUME of the image has hidden that part of the old mount; the volume is its copy. */
-	if (!is_new(planning, mount->volume) && !mount_path_is_within(old->target, mount->target) &&
-	    held_is_image_volume(placing, mount->target))
-		return;
 	if (record && !record->uncommitted)
 		data = xasprintf("of volume %s", old->volume);
 	else if (host_path_holds_data(old->bind))
 		data = xasprintf("of the host path %s", old->bind);
 	if (!data || (!old->volume && !is_new(planning, mount->volume)) ||
-	    !covers(placing->service, mount, old->target) ||
+	    !covers(placing, mount->target, old) ||
 	    (!placing->head && passes_to_new_service(planning, old)))
 		return;
-	back = hint_redeploy(planning, "to return to it");
 	warn(placing, mount, data,
-	     next_step_new("to keep using that data, leave the mounts as they were; after such a "
-			   "deploy, %s",
-			   back));
+	     next_step_new("to keep using that data, leave the mounts as they were"));
 }
 
 /* A rollback does not bring such data back. The step works before and after the deploy, except that
  * a removed service cannot be scaled. */
-static struct next_step adoption(const struct placing *placing, const struct mount *mount,
-				 const char *machine, const struct pair *data)
+static struct next_step adoption(const struct placing *placing, const char *machine,
+				 const struct pair *data)
 {
 	const char *ns = placing->planning->plan->ns;
-	_cleanup_free_ char *name = xasprintf("%.30s-%s", mount->volume, data->value);
+	_cleanup_free_ char *name = outside_volume_name(placing->service->name, data->value);
 	_cleanup_free_ char *stop = placing->head ? xasprintf("run `ployzctl scale %s/%s=0` and",
 							      ns, placing->service->name)
 						  : xstrdup("complete the deploy, run");
@@ -134,7 +169,7 @@ static void check_image_data(const struct placing *placing, const struct mount *
 
 		if (mount_path_is_within(mount->target, data->key))
 			warn(placing, mount, "in its image's VOLUME",
-			     adoption(placing, mount, slot->machine, data));
+			     adoption(placing, slot->machine, data));
 	}
 }
 
@@ -149,7 +184,8 @@ static void check_unused_volumes(const struct placing *placing, const struct mou
 			xasprintf("of volume %s, which no service mounts", name);
 
 		if (!services_mount(input->manifest, name) &&
-		    !is_lost_volume(placing->planning, name))
+		    !is_lost_volume(placing->planning, name) &&
+		    !is_empty_volume(placing->planning, name))
 			warn(placing, mount, data,
 			     next_step_new("if that data belongs there, mount volume %s instead "
 					   "and deploy",
@@ -184,7 +220,7 @@ static void check_mount(const struct placing *placing, const struct mount *mount
 		if (!is_predecessor(placing, committed->name))
 			continue;
 		for (size_t j = 0; old && j < old->n_mounts; j++)
-			if (!is_lost(placing->planning, committed, &old->mounts[j]))
+			if (!has_no_data(placing->planning, committed, &old->mounts[j]))
 				check_old_mount(placing, mount, &old->mounts[j]);
 		for (size_t j = 0; fresh && j < committed->n_slots; j++)
 			check_image_data(placing, mount, &committed->slots[j]);
@@ -211,7 +247,7 @@ static bool is_emptied(const struct placing *placing, const struct mount *old)
 		if (mount->volume && !is_committed(placing, mount) &&
 		    is_new(placing->planning, mount->volume) &&
 		    volume_home(placing->planning, old->volume) &&
-		    covers(placing->service, mount, old->target))
+		    covers(placing, mount->target, old))
 			return true;
 	}
 	return false;
@@ -273,7 +309,7 @@ static char *loss_at(const struct placing *placing, const struct mount *old)
 		old->volume ? head_volume(placing->planning->input->head, old->volume, nullptr)
 			    : nullptr;
 
-	if (!placing->head || is_lost(placing->planning, placing->head, old))
+	if (!placing->head || has_no_data(placing->planning, placing->head, old))
 		return nullptr;
 	if (record && !record->uncommitted && !keeps_volume(placing, old) &&
 	    !is_emptied(placing, old))
@@ -309,6 +345,48 @@ static void check_covered_image_data(const struct placing *placing, const struct
 	}
 }
 
+/* Warns if `what` covers a part of a committed mount. check_mount() does that for a volume. */
+static void check_cover(const struct placing *placing, const char *what, const char *path,
+			const char *step)
+{
+	const char *name = placing->service->name;
+
+	for (size_t i = 0; placing->head && placing->before && i < placing->before->n_mounts; i++) {
+		const struct mount *old = &placing->before->mounts[i];
+
+		if ((old->volume || outside_is_host_data(old)) && is_below(path, old->target) &&
+		    shows(placing, old, path) &&
+		    service_mounts_path(placing->service, old->target) &&
+		    !has_no_data(placing->planning, placing->head, old))
+			plan_add_warning_once(
+				placing->planning->plan,
+				warning_new(WARNING_MOUNT_LOST, OBJECT_OF(name, path),
+					    next_step_new("to keep using that data, %s", step),
+					    "service %s gets %s at %s, without the data of %s %s",
+					    name, what, path,
+					    old->volume ? "volume" : "the host path",
+					    old->volume ?: old->bind));
+	}
+}
+
+static void check_covers(const struct placing *placing)
+{
+	_cleanup_(strv_freep) char **unmounted = service_unmounted(
+		placing->service, build_on(placing, &placing->build, placing->source));
+
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+
+		if (mount->tmpfs || host_path_holds_data(mount->bind))
+			check_cover(placing, mount->bind ? "a host path" : "a tmpfs", mount->target,
+				    "omit that mount");
+	}
+	for (char **path = unmounted; path && *path; path++)
+		check_cover(placing, "a VOLUME of its new image", *path,
+			    "keep the present image, or move that data to a volume of its own and "
+			    "mount it there");
+}
+
 static void check_lost_mounts(const struct placing *placing)
 {
 	const char *name = placing->service->name;
@@ -327,6 +405,82 @@ static void check_lost_mounts(const struct placing *placing)
 	}
 	for (size_t i = 0; placing->head && i < placing->head->n_slots; i++)
 		check_covered_image_data(placing, &placing->head->slots[i]);
+}
+
+/* --- data in an image's VOLUME that no instance of the service has */
+
+/* Whether the service's first instances lack this data, which is its own or that of a service that
+ * may have been renamed to it. check_image_data() reports a new volume in place of live data. */
+static bool starts_without(const struct placing *placing, const struct volume_copy *copy)
+{
+	const struct mount *now = mount_at(placing->service, copy->target);
+	const struct image_seen *image = build_on(placing, &placing->build, placing->source);
+	const bool is_own = streq(copy->service, placing->service->name);
+
+	if (!is_own && !(is_predecessor(placing, copy->service) &&
+			 outside_is_current(placing->planning->input->head, copy)))
+		return false;
+	if (placing->before && service_mounts_path(placing->before, copy->target))
+		return false;
+	if (now)
+		return now->bind || (now->volume && copy->state == COPY_REPLACED &&
+				     is_new(placing->planning, now->volume));
+	return is_own || !image || strv_contains(image->volumes, copy->target);
+}
+
+static void warn_left(const struct placing *placing, const struct member *member,
+		      const struct volume_copy *copy)
+{
+	const struct manifest *before = placing->planning->input->before;
+	const struct service *old = before ? manifest_service(before, copy->service) : nullptr;
+	const struct service stopped = { .name = copy->service };
+	const char *name = placing->service->name;
+	_cleanup_free_ char *path = str_line(copy->target);
+	_cleanup_free_ char *step =
+		outside_image_step(&(struct outside_image){ copy->ns, old ?: &stopped, member->id,
+							    member->life_cycle != MACHINE_ACTIVE,
+							    copy->target, copy->volume },
+				   "if that data does not matter, mount a tmpfs there");
+
+	plan_add_warning_once(placing->planning->plan,
+			      warning_new(WARNING_MOUNT_LOST, OBJECT_OF(name, path),
+					  next_step_new("%s", step),
+					  "service %s starts without the data that service %s has "
+					  "written to its image's VOLUME %s on machine %s",
+					  name, copy->service, path, member->id));
+}
+
+/* Unlike the other checks, this one also applies to `scale`. */
+static void check_first_start(const struct placing *placing, const struct host *host)
+{
+	const struct volume_listed *listed = host->view->copies;
+	const struct member *member = host->view->member;
+	const char *name = placing->service->name;
+	_cleanup_(strv_freep) char **unmounted = service_unmounted(
+		placing->service, build_on(placing, &placing->build, placing->source));
+
+	for (size_t i = 0; listed && i < listed->n_image_data; i++) {
+		const struct volume_copy *copy = &listed->image_data[i];
+
+		if (copy->service && copy->target && starts_without(placing, copy))
+			warn_left(placing, member, copy);
+	}
+	if (!listed && placing->head && unmounted && member->life_cycle == MACHINE_ACTIVE)
+		plan_add_warning_once(
+			placing->planning->plan,
+			warning_new(WARNING_MOUNT_LOST, OBJECT_OF(name, unmounted[0]),
+				    next_step_new("repeat the command when that machine answers"),
+				    "service %s starts without any data that its image's VOLUME %s "
+				    "has on machine %s, which does not list its volumes",
+				    name, unmounted[0], member->id));
+}
+
+static bool is_first_start(const struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+
+	return !(placing->head && placing->head->n_slots) && !planning->input->n_fills &&
+	       !planning->input->failover && plan_starts(planning->plan, placing->service->name);
 }
 
 /* --- data that a slot leaves on a machine that answers */
@@ -393,8 +547,12 @@ void emptied_warn(struct planning *planning)
 			if (mount->volume && !is_committed(placing, mount))
 				check_mount(placing, mount);
 		}
-		if (!is_pinned(placing))
+		if (!is_pinned(placing)) {
 			check_lost_mounts(placing);
+			check_covers(placing);
+		}
+		for (size_t j = 0, n = is_first_start(placing) ? planning->n_hosts : 0; j < n; j++)
+			check_first_start(placing, &planning->hosts[j]);
 	}
 	for (size_t i = 0; i < planning->plan->n_slots; i++) {
 		const struct plan_slot *row = &planning->plan->slots[i];

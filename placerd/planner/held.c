@@ -131,7 +131,10 @@ char *held_written(const struct placing *placing, const struct slot *slot, char 
 	const struct relocation *relocation = planning->input->relocation;
 	const struct host *host = host_find(planning, slot->machine);
 	const struct instance *seen = host ? host_instance(host, slot->instance) : nullptr;
+	const struct failover_terms *failover = planning->input->failover;
 
+	if (relocation && failover && strv_contains(failover->machines, slot->machine))
+		return nullptr;
 	for (size_t i = 0; seen && i < seen->image_data.count; i++) {
 		const struct pair *data = &seen->image_data.items[i];
 		_cleanup_free_ char *path = str_line(data->key);

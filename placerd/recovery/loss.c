@@ -127,6 +127,26 @@ static void add_uncopied(const struct comparison *c, const struct namespace_view
 				      view->head->ns, name));
 }
 
+/* Adds the data that the services without slots have left in their images' VOLUMEs. */
+static void add_left(const struct comparison *c, const struct namespace_view *view,
+		     const struct machine_view *machine)
+{
+	const struct volume_listed *listed = machine && view->manifest ? machine->copies : nullptr;
+
+	for (size_t i = 0; listed && i < listed->n_image_data; i++) {
+		const struct volume_copy *copy = &listed->image_data[i];
+		const struct service *spec =
+			copy->state == COPY_REPLACED && outside_is_current(view->head, copy)
+				? manifest_service(view->manifest, copy->service)
+				: nullptr;
+
+		if (spec && !service_mounts_path(spec, copy->target))
+			add_outside(c, spec, copy->target,
+				    xasprintf("the image's VOLUME %s of service %s/%s",
+					      copy->target, copy->ns, copy->service));
+	}
+}
+
 /* No plan shows that the registry will accept the login. The planner itself refuses an image that
  * cannot be pulled. */
 static bool needs_registry(const struct scenario *after, const struct namespace_view *view,
@@ -363,6 +383,8 @@ void loss_plan(const struct recovery_input *input, char *const *lost, struct ris
 
 		for (size_t j = 0; j < view->head->n_services; j++)
 			add_service(&c, view, &view->head->services[j]);
+		for (char *const *machine = lost; machine && *machine; machine++)
+			add_left(&c, view, scenario_machine(&c.before, *machine));
 	}
 	if (scenario_answering(&c.after))
 		recover(&c.after, ret);

@@ -5,5 +5,6 @@
 const struct new_command new_commands[] = {
 	{ "run", "no-volumes" },
 	{ "run", "write-volumes" },
+	{ "scale", "accept-hidden-data" },
 	{ nullptr, nullptr },
 };

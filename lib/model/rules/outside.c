@@ -30,24 +30,40 @@ const char *outside_host_path(const struct service *service)
 	return nullptr;
 }
 
+bool outside_is_current(const struct head *head, const struct volume_copy *copy)
+{
+	const struct head_service *service =
+		copy->service ? head_service(head, copy->service) : nullptr;
+
+	return copy->target && streq(copy->ns, head->ns) &&
+	       (copy->state != COPY_REPLACED || (service && !service->n_slots));
+}
+
+char *outside_volume_name(const char *service, const char *name)
+{
+	return xasprintf("%.30s-%s", service, name);
+}
+
 /* A global service has other data on each machine, so no single volume can replace that. */
 char *outside_image_step(const struct outside_image *data, const char *alternative)
 {
 	const struct service *service = data->service;
-	_cleanup_free_ char *volume = xasprintf("%.30s-%s", service->name, data->name);
+	_cleanup_free_ char *volume = outside_volume_name(service->name, data->name);
 	_cleanup_free_ char *target = str_line(data->target);
 	_cleanup_free_ char *activate =
 		data->is_drained ? xasprintf("`ployzctl machine activate %s`, ", data->machine)
 				 : nullptr;
+	_cleanup_free_ char *stop = service->replicas ? xasprintf("`ployzctl scale %s/%s=0` and ",
+								  data->ns, service->name)
+						      : nullptr;
 
 	if (service->replicas == REPLICAS_GLOBAL)
 		return xstrdup(alternative);
 	return xasprintf(
-		"to make it a volume, run %s`ployzctl scale %s/%s=0` and `ployzctl volume "
+		"to make it a volume, run %s%s`ployzctl volume "
 		"adopt %s/%s --on %s --from %s`, then mount volume %s at %s and deploy%s; %s",
-		activate ?: "", data->ns, service->name, data->ns, volume, data->machine,
-		data->name, volume, target, service->replicas > 1 ? " with one replica" : "",
-		alternative);
+		activate ?: "", stop ?: "", data->ns, volume, data->machine, data->name, volume,
+		target, service->replicas > 1 ? " with one replica" : "", alternative);
 }
 
 /* --- backups */

@@ -2,7 +2,7 @@
 #ifndef PLOYZ_MODEL_OUTSIDE_H
 #define PLOYZ_MODEL_OUTSIDE_H
 
-#include "lib/model/namespace/namespace.h"
+#include "lib/model/namespace/volume.h"
 #include "lib/model/rules/mounts.h"
 
 /* A VOLUME of an image to which an instance has written. */
@@ -20,6 +20,11 @@ struct outside_image {
 bool outside_is_host_data(const struct mount *mount);
 /* Returns the first such host path (borrowed), or nullptr. */
 const char *outside_host_path(const struct service *service);
+/* Whether the listed data of a VOLUME is still its service's: an instance mounts it, or the service
+ * has no slot. */
+bool outside_is_current(const struct head *head, const struct volume_copy *copy);
+/* Returns the name for the volume that adopts the data `name`. The caller owns it. */
+char *outside_volume_name(const char *service, const char *name);
 /* Returns the steps that make the data a volume, and then `alternative`. The caller owns them. */
 char *outside_image_step(const struct outside_image *data, const char *alternative);
 

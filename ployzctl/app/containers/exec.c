@@ -6,12 +6,14 @@
 
 struct exec_options {
 	struct attach_command request;
-	bool no_terminal, no_volumes, write_volumes;
+	bool no_terminal, no_volumes, write_volumes, remove;
 };
-static constexpr size_t RUN_ROWS = 3; /* the first rows, which `exec` lacks */
+static constexpr size_t RUN_ROWS = 4; /* the first rows, which `exec` lacks */
 static const struct config_row rows[] = {
 	{ "no-volumes", CONFIG_BOOL, offsetof(struct exec_options, no_volumes), NULL, NULL,
 	  "leave out the volumes of the service", 0, 0 },
+	{ "rm", CONFIG_BOOL, offsetof(struct exec_options, remove), NULL, NULL,
+	  "no effect; the container is always removed", 0, 0 },
 	{ "write-volumes", CONFIG_BOOL, offsetof(struct exec_options, write_volumes), NULL, NULL,
 	  "allow writes to the volumes of a running database", 0, 0 },
 	{ "with-entrypoint", CONFIG_BOOL, offsetof(struct exec_options, request.with_entrypoint),

@@ -7,18 +7,24 @@ struct redeploy {
 	char **words; /* borrowed */
 	char *ns;
 	unsigned forms; /* of the words */
+	bool keeps_data;
 	struct filling filling;
 	struct relocation relocation;
 	struct failure failure;
 };
+struct scale_options {
+	bool accept_hidden_data;
+};
 static const struct config_row rows[] = {
+	{ "accept-hidden-data", CONFIG_BOOL, offsetof(struct scale_options, accept_hidden_data),
+	  NULL, NULL, "start a service without the data that it has left", 0, 0 },
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_WHY("stored with the revision; by default, the arguments"),
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-const struct verb_options options_scale = { rows, 0, NULL };
+const struct verb_options options_scale = { rows, sizeof(struct scale_options), NULL };
 struct restart_options {
 	bool pre_deploy;
 };
@@ -87,6 +93,7 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 		.verb = ctl->schedule ? VERB_SCHEDULED_SCALE : VERB_SCALE,
 		.subject = SUBJECT_DEPLOY,
 		.approved = true,
+		.keeps_data = redeploy->keeps_data,
 		.replan = waiting,
 	};
 	code = lookup_snapshot(ctl, &inventory)
@@ -108,7 +115,8 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 	return deploy_task_submit(&filling->task);
 }
 
-static int run(struct ployzctl *ctl, char **words, unsigned forms, change_fn change)
+static int run(struct ployzctl *ctl, char **words, unsigned forms, change_fn change,
+	       bool keeps_data)
 {
 	_cleanup_(redeploy_clear) struct redeploy redeploy = { .words = words,
 							       .forms = forms,
@@ -126,6 +134,7 @@ static int run(struct ployzctl *ctl, char **words, unsigned forms, change_fn cha
 		_cleanup_(redeploy_clear) struct redeploy attempt = { .words = words,
 								      .forms = forms,
 								      .ns = xstrdup(redeploy.ns),
+								      .keeps_data = keeps_data,
 								      .relocation.slot = -1 };
 
 		code = deploy(ctl, &attempt, change, &waiting);
@@ -158,7 +167,7 @@ int verb_restart(struct ployzctl *ctl, const struct command *command)
 	const struct restart_options *options = command->options;
 
 	return run(ctl, command->words, TARGET_NAMESPACE | TARGET_SERVICE,
-		   options->pre_deploy ? restart_with_command : restart);
+		   options->pre_deploy ? restart_with_command : restart, false);
 }
 
 static int scale(_unused_ struct redeploy *redeploy, struct service *service, const char *word,
@@ -173,5 +182,9 @@ static int scale(_unused_ struct redeploy *redeploy, struct service *service, co
 
 int verb_scale(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, command->words, TARGET_COUNT, scale);
+	const struct scale_options *options = command->options;
+
+	/* Only a schedule needs newer members for the option. */
+	ctl->novelty = nullptr;
+	return run(ctl, command->words, TARGET_COUNT, scale, !options->accept_hidden_data);
 }

@@ -374,7 +374,7 @@ void advice_add_outside(const struct inventory *inventory, const struct head *he
 		const struct inventory_item *item = &inventory->items[i];
 		const struct member *member = snapshot_member(inventory->snapshot, item->machine);
 
-		if (item->state == ITEM_IMAGE && streq(item->ns, head->ns))
+		if (item->copy && outside_is_current(head, item->copy))
 			outside_add_image(gaps,
 					  &(struct outside_image){
 						  head->ns,

@@ -130,11 +130,16 @@ static struct candidate *list_candidates(const struct group *group, size_t *ret_
 	return list;
 }
 
-/* The services can fail over to a machine to which they could migrate. */
+/* The services can fail over to a machine to which they could migrate, apart from the data in their
+ * images' VOLUMEs, which a failover gives up. */
 static int check_services(const struct group *group, char *machine, struct failure *failure)
 {
 	struct relocation relocation = { .slot = -1, .to = machine };
-	struct plan_request request = { .relocation = &relocation };
+	struct failover_terms terms = {
+		.machines = (char *[]){ group->home ? group->home->id : nullptr, nullptr }
+	};
+	struct plan_request request = { .relocation = &relocation,
+					.failover = group->home ? &terms : nullptr };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	int r;
 

@@ -69,7 +69,7 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, 
 		warning_new(
 			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
 			next_step_new("%sto run both, give this project its own `name`, or "
-				      "use --namespace; after such a deploy, `ployzctl "
+				      "use --namespace; if you deploy anyway, `ployzctl "
 				      "rollback %s --to %lld` brings them back",
 				      same ?: "", plan->ns, (long long)plan->revision),
 			"this project has no `name`, and %s namespace %s, which may be another "

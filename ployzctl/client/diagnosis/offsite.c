@@ -207,6 +207,29 @@ static void add_written(const struct status *status, const struct head *head,
 	}
 }
 
+/* Only the lists of copies show the data of a service without instances. */
+static void add_left(const struct status *status, const struct head *head,
+		     const struct manifest *manifest, struct pairs *gaps)
+{
+	for (size_t i = 0; i < status->workload.n_responses; i++) {
+		const struct response *response = &status->workload.responses[i];
+		const struct member *member = snapshot_member(status->snapshot, response->machine);
+
+		for (size_t j = 0; member && response->copies && j < response->copies->n_image_data;
+		     j++) {
+			const struct volume_copy *copy = &response->copies->image_data[j];
+
+			if (outside_is_current(head, copy))
+				outside_add_image(
+					gaps,
+					&(struct outside_image){
+						head->ns, manifest_service(manifest, copy->service),
+						member->id, member->life_cycle != MACHINE_ACTIVE,
+						copy->target, copy->volume });
+		}
+	}
+}
+
 /* Returns whether the namespace has such data. */
 static bool add_outside(const struct status *status, const struct head *head,
 			struct problem_list *problems)
@@ -219,6 +242,7 @@ static bool add_outside(const struct status *status, const struct head *head,
 		return false;
 	for (size_t i = 0; i < head->n_services; i++)
 		add_written(status, head, &head->services[i], &gaps);
+	add_left(status, head, release->manifest, &gaps);
 	outside_add_paths(&gaps, head, release->manifest);
 	for (size_t i = 0; i < gaps.count; i++)
 		strbuf_printf(&list, "%s%s", i ? ", " : "", gaps.items[i].key);

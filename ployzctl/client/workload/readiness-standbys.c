@@ -122,6 +122,23 @@ static void check_ancestry(const struct head_volume *volume, const struct standb
 			    copy->ns, copy->volume, standby->machine, ancestry_text(ancestry));
 }
 
+/* Its machine has missed the refresh that follows a restore. */
+static void check_discarded(const struct head_volume *volume, const struct standby *standby,
+			    struct problem_list *problems)
+{
+	const struct volume_copy *copy = standby->copy;
+
+	if (ancestry_gap_of(volume, ancestry_epoch(copy), ancestry_epoch(copy)) &&
+	    !streq(standby->machine, volume->machine) && !ancestry_is_held(volume, copy))
+		problem_add(problems, PROBLEM_STANDBY_UNRELATED,
+			    OBJECT_OF(copy->ns, copy->volume, standby->machine),
+			    next_step_new("run `ployzctl volume standby %s/%s --on %s`", copy->ns,
+					  copy->volume, standby->machine),
+			    "the standby of volume %s/%s on machine %s has writes that a restore "
+			    "has discarded, and a failover would bring them back",
+			    copy->ns, copy->volume, standby->machine);
+}
+
 /* Returns a member whose standbys are not known, or NULL. */
 static const struct response *unobserved(const struct workload *workload)
 {
@@ -195,6 +212,8 @@ static void check_copy(const struct workload *workload, const struct standby *st
 	 * for each machine. */
 	if (head_volume(head, copy->volume, standby->machine))
 		volume = head_volume(head, copy->volume, standby->machine);
+	if (ancestry_is_standby(volume, copy))
+		check_discarded(volume, standby, problems);
 	if (copy->capture && !ancestry_is_standby(volume, copy))
 		check_ancestry(volume, standby, problems);
 	else if (copy->capture)

@@ -224,11 +224,25 @@ static bool has_standby(const struct workload *workload, const char *machine)
 	return false;
 }
 
+/* Such a service may have left data in its image's VOLUME. */
+static bool has_stopped_service(const struct workload *workload)
+{
+	for (size_t i = 0; i < workload->snapshot->n_heads; i++) {
+		const struct head *head = workload->snapshot->heads[i].head;
+
+		for (size_t j = 0; workload_covers(workload, head->ns) && j < head->n_services; j++)
+			if (!head->services[j].n_slots)
+				return true;
+	}
+	return false;
+}
+
 static int list_copies(struct workload *workload)
 {
 	const struct volume_list request = { .ns = (char *)workload->ns };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
-	const bool all = lost_volumes_need_copies(workload);
+	const bool all = lost_volumes_need_copies(workload) ||
+			 (workload->verifies_standbys && has_stopped_service(workload));
 
 	for (size_t i = 0; i < workload->n_responses; i++) {
 		const struct response *response = &workload->responses[i];

@@ -194,6 +194,21 @@ static int refuse_loss(const struct restore *restore)
 			      restore->what, age);
 }
 
+/* The restore has succeeded, so a record that cannot be read only omits the advice. */
+static void advise_backup(const struct restore *restore)
+{
+	const struct deploy_task *task = &restore->filling.task;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(offsite_state_freep) struct offsite_state *state = nullptr;
+
+	if (task->ctl->ended || schedules_read_offsite(task->ctl, &state, &failure) < 0 || !state)
+		return;
+	if (offsite_saved_of(state, task->manifest->ns))
+		terminal_line(stderr, "the newest off-site backup is from before the restore, and "
+				      "may have the discarded writes; to save the restored data, "
+				      "run `ployzctl offsite backup`");
+}
+
 static int finish(struct restore *restore, const char *question)
 {
 	const struct global_options *options = &restore->filling.task.ctl->options;
@@ -215,9 +230,11 @@ static int finish(struct restore *restore, const char *question)
 	    !session_confirm(options->yes || restore->accepted, question, restore->what, &code))
 		return code;
 	code = deploy_task_submit(&restore->filling.task);
-	if (restore->filling.task.committed && restore->replaced)
-		renewal_run(restore->filling.task.ctl, restore->filling.task.manifest->ns,
-			    restore->replaced);
+	if (!restore->filling.task.committed || !restore->replaced)
+		return code;
+	renewal_run(restore->filling.task.ctl, restore->filling.task.manifest->ns,
+		    restore->replaced);
+	advise_backup(restore);
 	return code;
 }
 

@@ -40,7 +40,7 @@ said 'to deploy anyway, add --accept-hidden-data'
 said 'gets the new volume renamed at /data, without the data of volume data'
 has_lines shop.test a
 succeeds deploy -f "$work/renamed.yaml" --accept-hidden-data
-replies n 0 "$(step rollback)"
+replies n 0 'rollback shop --to 1'
 replies y 6 "deploy -f $work/renamed.yaml"
 has_lines shop.test a
 case_result 'a renamed volume: the deploy is refused, and the way back from an accepted one works' "$work/out"

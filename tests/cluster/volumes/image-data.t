@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 83 s; needs: clients
+# test: long, 110 s; needs: clients
 # What a service writes to a VOLUME of its image passes to its replacement, on Docker and on Podman.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -174,6 +174,37 @@ new_volume() {
 	case_result "the refusal's steps keep the data that a new volume would hide" "$work/out"
 }
 
+stopped_service() {
+	deploys idle m1
+	writes idle one
+	is_refused 125 "has data in its image's VOLUME /srv/db/rows" run idle/db -- true
+	succeeds run --rm --no-volumes idle/db -- true
+	case_result '`run` does not discard its writes to that VOLUME without the option' "$work/out"
+
+	sed 's/^  db:/  pg:/' "$work/idle.yaml" >"$work/renamed.yaml"
+	is_refused 6 'service pg starts without the data that service db' deploy -f "$work/renamed.yaml" --yes
+	succeeds scale idle/db=0
+	succeeds risk m1 && said "no copy .*VOLUME /srv/db/rows of service idle/db"
+	is_refused 6 'service db starts without the data' deploy -f "$work/idle.yaml" --yes
+	is_refused 6 'service db starts without the data' scale idle/db=1
+	grep -m 1 'starts without the data' "$work/out" >"$work/advice"
+	# shellcheck disable=SC2046 # the words of the printed command
+	succeeds $(grep -o 'ployzctl volume [^`]*' "$work/advice" | cut -d ' ' -f 2-)
+	name=$(sed -n 's|.*then mount volume \([^ ]*\) at /srv/db/rows.*|\1|p' "$work/advice")
+	deploys idle m1 "mounts: [{volume: $name, target: /srv/db/rows}]" "$name: {}"
+	has_rows idle one
+	case_result 'a stopped or renamed service does not start without its data' "$work/out"
+}
+
+empty_volume() {
+	deploys void m1 'mounts: [{volume: a, target: /a}, {volume: b, target: /b}]' 'a: {}, b: {}'
+	deploys void m1 'mounts: [{volume: a, target: /a}]' 'a: {}'
+	succeeds exec void/db -- sh -c 'echo one >/a/file'
+	sed 's|volume: a|tmpfs: 1M|' "$work/void.yaml" >"$work/dropped.yaml"
+	is_refused 6 'loses volume a at /a' deploy -f "$work/dropped.yaml" --yes
+	case_result 'a service may lose a volume only until its first write' "$work/out"
+}
+
 # The first deploy ends before its clean-up, and leaves an instance that has written.
 pending_clean_up() {
 	deploys late m1
@@ -183,7 +214,7 @@ pending_clean_up() {
 	within 60 grep -q 'before phase clean' "$work/held.log" || wrong 'the deploy does not commit'
 	inside m1 pkill -KILL -x leased
 	rm "$PLOYZ_FAILPOINT/late.clean"
-	within 120 ctl deploy -f "$work/late.yaml" >"$work/out" 2>&1 </dev/null || wrong 'no deploy succeeds'
+	within 120 ctl deploy -f "$work/late.yaml" --accept-hidden-data >"$work/out" 2>&1 </dev/null || wrong 'no deploy succeeds'
 	succeeds volume ls late && said 'late/image-[0-9a-f]* +m1 +replaced'
 	case_result 'the instance of a pending clean-up does not block its slot, and its data stays' "$work/out"
 }
@@ -195,5 +226,7 @@ replacements m2 m1
 below_volume m1 m2
 below_volume m2 m1
 new_volume
+stopped_service
+empty_volume
 pending_clean_up
 done_testing

@@ -32,6 +32,7 @@ static const struct row budgets[] = {
 	{ "a number without a unit", { "10" }, "invalid" },
 	{ "zero needs no unit", { "0" }, "0" },
 	{ "no budget", { "off" }, "off" },
+	{ "also in capitals", { "OFF" }, "off" },
 	{ "another word", { "on" }, "invalid" },
 	{ "nothing", { "" }, "invalid" },
 };

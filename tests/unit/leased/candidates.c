@@ -16,6 +16,15 @@
 #define PULLED(volumes)                                                                          \
 	"< m2 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\",\"seen\":{\"image\":\"w:2\"," \
 	"\"volumes\":[" volumes "]}}\n"
+#define MOUNTING                                                                                  \
+	"{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w:2\",\"mounts\":[{\"bind\":" \
+	"\"/srv/a\",\"target\":\"/data\"}]}}}"
+#define IN_PLACE(more)                                                             \
+	"{\"namespace\":\"shop\",\"head\":5,\"sequence\":4,\"changes\":true," more \
+	"\"slots\":[" ROW("web", "0", "replace", "m2", ",\"old\":\"shop.web.0.d1\"") "]}"
+#define WARNED                                                                                   \
+	"\"warning_details\":[{\"kind\":\"image-volume-unmounted\",\"object\":\"web\",\"what\":" \
+	"\"-\"}],"
 
 /* Each line is one line of the script. */
 /* clang-format off */
@@ -39,7 +48,16 @@ static const struct script_row rows[] = {
 	{ "a slot does not leave the data in a VOLUME that only the pull has shown",
 	  { .manifest = WEB, .head = HEAD, .plan = WITHOUT_DATA },
 	  "enter prepare\n" PULLED("\"/data\"") "fails FAILED its image's VOLUME /data is on machine m1" },
-	{ "it moves if the image has none",
+	{ "a VOLUME that only the pull has shown does not cover a part of a mount",
+	  { .manifest = MOUNTING, .head = HEAD, .plan = IN_PLACE("") },
+	  "enter prepare\n" PULLED("\"/data/db\"") "fails FAILED would hide a part of /data" },
+	{ "  but may lie elsewhere",
+	  { .manifest = MOUNTING, .head = HEAD, .plan = IN_PLACE("") },
+	  "enter prepare\n" PULLED("\"/cache\"") "= names" },
+	{ "  or follow a VOLUME of the old image",
+	  { .manifest = MOUNTING, .head = HEAD, .plan = IN_PLACE(WARNED) },
+	  "enter prepare\n" PULLED("\"/data/db\"") "= names" },
+	{ "a slot moves if the image has none",
 	  { .manifest = WEB, .head = HEAD, .plan = WITHOUT_DATA },
 	  "enter prepare\n" PULLED("") "= start" },
 	{ "an image that the plan knows is fetched on all machines at once",

@@ -45,6 +45,8 @@ static void test_images(void)
 		{ "a written VOLUME counts", 1, nullptr, "/", "at /v and deploy; " DECLINE("/v") },
 		{ "several replicas cannot share the copy", 2, nullptr, "/",
 		  "deploy with one replica; " DECLINE("/v") },
+		{ "a stopped service is not stopped again", 0, nullptr, "/",
+		  "run `ployzctl volume adopt shop/db-image-1 " },
 		{ "the step keeps other declined paths", 1, "/w", "/", DECLINE("/w, /v") },
 		{ "a parent directory declines nothing", 1, "/", "/", DECLINE("/, /v") },
 		{ "it is declined", 1, "/v/", "/", nullptr },
@@ -69,6 +71,34 @@ static void test_images(void)
 		ok(ROWS[i].end ? gaps.count == 1 && strstr(gaps.items[0].value, ROWS[i].end)
 			       : !gaps.count,
 		   "%s", ROWS[i].name);
+	}
+}
+
+static void test_current(void)
+{
+	static const struct {
+		const char *name;
+		char *ns, *service;
+		enum copy_state state;
+		size_t slots;
+		bool is_current;
+	} ROWS[] = {
+		{ "the data of an instance is its service's", "shop", "db", COPY_LIVE, 1, true },
+		{ "so is what a stopped service has left", "shop", "db", COPY_REPLACED, 0, true },
+		{ "not after it has started without that", "shop", "db", COPY_REPLACED, 1, false },
+		{ "nor the data of a removed service", "shop", "old", COPY_REPLACED, 0, false },
+		{ "nor that of another namespace", "blog", "db", COPY_LIVE, 1, false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ROWS); i++) {
+		struct head_service service = { .name = "db", .n_slots = ROWS[i].slots };
+		const struct head head = { .ns = "shop", .services = &service, .n_services = 1 };
+		const struct volume_copy copy = { .ns = ROWS[i].ns,
+						  .service = ROWS[i].service,
+						  .state = ROWS[i].state,
+						  .target = "/v" };
+
+		is_int(outside_is_current(&head, &copy), ROWS[i].is_current, ROWS[i].name);
 	}
 }
 
@@ -153,6 +183,7 @@ int main(void)
 {
 	test_host_paths();
 	test_images();
+	test_current();
 	test_path_steps();
 	test_shared_volumes();
 	return tap_done();

@@ -247,8 +247,8 @@ static const struct row rows[] = {
 	      "replace db.0 m1\nvolume data m1 new\n" LEAVES
 	      "warning: service db gets the new volume data at /v, without the data in its image's "
 	      "VOLUME; to keep using that data, run `ployzctl scale shop/db=0` and `ployzctl "
-	      "volume adopt shop/data-image-1 --on m1 --from image-1`, then mount volume "
-	      "data-image-1 at /v and deploy\n"
+	      "volume adopt shop/db-image-1 --on m1 --from image-1`, then mount volume "
+	      "db-image-1 at /v and deploy\n"
 	      "needs m1"),
 	  .edit = write_data },
 	{ ROW("a removal leaves it", "m1", ONE("db", ""), RUNS, SHOP("", ""),
