@@ -56,9 +56,13 @@ static void keep_secrets(json_t *settings)
 	json_t *value = nullptr;
 	void *next = nullptr;
 
-	json_object_foreach_safe(settings, next, key, value) if (json_object_get(value, "secret"))
-		keep_keys(value, of_secret);
-	else json_object_del(settings, key);
+	json_object_foreach_safe(settings, next, key, value)
+	{
+		if (json_object_get(value, "secret"))
+			keep_keys(value, of_secret);
+		else
+			json_object_del(settings, key);
+	}
 }
 
 char *outline_of(const char *text, size_t size)

@@ -63,7 +63,7 @@ void given_line(struct compose *c, const struct variables *scope, const struct n
 
 	for (const struct variables *outer = scope->outer; outer; outer = outer->outer)
 		is_hidden |= node_get(outer->values, value->key) != nullptr;
-	if (c->stored && (scope->file || (scope->keeper && !is_hidden)))
+	if (c->stored && (scope->file || (scope->compose && !is_hidden)))
 		given_add(c, &key, value, written);
 }
 

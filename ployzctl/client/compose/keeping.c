@@ -54,7 +54,7 @@ static const struct variable *find_stored(const struct compose *c, const char *n
 
 const struct node *keeping_variable(const struct variables *scope, const char *name)
 {
-	struct compose *c = scope->keeper;
+	struct compose *c = scope->compose;
 	const struct variable *stored = c->stored && name ? find_stored(c, name) : nullptr;
 
 	if (!stored || !may_keep(c, stored, !c->has_env_file))

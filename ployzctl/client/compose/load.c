@@ -494,7 +494,7 @@ static const struct node *begin(struct part *part, struct variables *first)
 	first->values = node_new(c->origin, NODE_MAP);
 	*part = (struct part){ .compose = c, .directory = c->cwd, .scope = *first };
 	part->scope.keep = keeping_variable;
-	part->scope.keeper = c;
+	part->scope.compose = c;
 	/* The variables of the current directory may name files in another. */
 	if (!c->options->files || env_files->count)
 		read_variables(part, env_files);
@@ -503,7 +503,7 @@ static const struct node *begin(struct part *part, struct variables *first)
 		return files;
 	part->directory = c->directory = compose_path(c, files->items[0]->text, "..");
 	part->scope = (struct variables){ first, node_new(c->origin, NODE_MAP),
-					  .keep = keeping_variable, .keeper = c };
+					  .keep = keeping_variable, .compose = c };
 	if (!env_files->count && (c->options->files || !streq(c->directory, c->cwd)))
 		read_variables(part, NULL);
 	return files;

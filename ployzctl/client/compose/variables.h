@@ -10,9 +10,9 @@ struct variables {
 	struct node *values;
 	bool is_passed;	  /* a container gets all of `values` */
 	const char *file; /* as in struct variable, while it is read into `values`; or NULL */
-	/* If set, `values` are those of `.env`, and this function of `keeper` has further ones. */
+	/* If set, `values` are those of `.env`, and this function of `compose` has further ones. */
 	const struct node *(*keep)(const struct variables *scope, const char *name);
-	struct compose *keeper;
+	struct compose *compose;
 };
 /* Returns a map of these NAME=VALUE items and PWD. */
 struct node *variables_of_process(struct compose *c, char *const *environment);

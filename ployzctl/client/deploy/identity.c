@@ -1,4 +1,4 @@
-/* Tells Compose projects apart whose directories have the same name (pure decision). */
+/* Distinguishes Compose projects whose directories have the same name (pure decision). */
 #include "ployzctl/client/deploy/deploy.h"
 
 #include <ctype.h>

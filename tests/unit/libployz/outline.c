@@ -75,7 +75,8 @@ static void test_outline(const char *text)
 	is(broken, "{}", "an entry that is not JSON has an empty outline");
 	codec_parse(&release_schema, outline, strlen(outline), CODEC_LENIENT, (void **)&release,
 		    nullptr);
-	if (!ok(release && release->is_outline, "an outline is a release with a mark"))
+	ok(release && release->is_outline, "an outline is a release with a mark");
+	if (!release)
 		return;
 	web = manifest_service(release->manifest, "web");
 	ok(release_is_of(release, "shop", 3) && pairs_get(&release->digests, "web") &&
