@@ -234,7 +234,13 @@ static int store(const struct project *project, struct failure *failure)
 		return code;
 	next = stored_next(edited, &given, !c->has_env_file || c->options->keeps_variables,
 			   revision_of(now.head));
-	return stored_write(&now.reader, now.stored, next, project->manifest, failure);
+	/* The head of an older version may have another hash for the same manifest. */
+	if (now.release) {
+		free(now.head->hash);
+		now.head->hash = manifest_hash(now.release->manifest);
+	}
+	return stored_write(&now.reader, now.stored, next, project->manifest,
+			    now.head ?: &(const struct head){}, failure);
 }
 
 /* Without a record, a later deploy refuses what it cannot know. */

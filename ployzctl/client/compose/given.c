@@ -161,10 +161,11 @@ void given_finish(struct compose *c, const struct node *project)
 	map_clear(&c->given_index, free);
 	for (size_t i = 0; users && i < all.count; i++) {
 		struct variable *variable = &all.items[i];
+		const struct variable *stored = variable_find(&c->stored->variables, variable);
 		_cleanup_free_ char *key = index_key(variable);
 
 		if (variable->kind == VARIABLE_SUBSTITUTED && !variable->is_used &&
-		    !variable_find(&c->stored->variables, variable))
+		    (!stored || stored->is_dropped))
 			continue;
 		variable->is_readable = node_get(c->usage.readable, variable->name);
 		variable->is_in_image =

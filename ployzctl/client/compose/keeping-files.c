@@ -95,13 +95,14 @@ static const char *missing_source(const struct compose *c, const struct setting 
 	const char *source =
 		is_below ? compose_print(c, "%s%s", path, file->key + strlen(target)) : nullptr;
 	const char *label = source ? sealing_label(c, source) : nullptr;
+	const struct variable *stored = nullptr;
 
 	if (!label || !keeping_has_file(c, source, label))
 		return nullptr;
-	return variable_named(&c->stored->variables, secret_name(c, label)) ||
-			       c->has_own_secret(c->userdata, secret_name(c, label))
-		       ? source
-		       : nullptr;
+	stored = variable_named(&c->stored->variables, secret_name(c, label));
+	if (stored && !stored->is_dropped)
+		return source;
+	return c->has_own_secret(c->userdata, secret_name(c, label)) ? source : nullptr;
 }
 
 static void add_parents(const struct compose_service *s, const char *file, size_t target_length)

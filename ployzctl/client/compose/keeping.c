@@ -12,7 +12,8 @@ void keeping_note(struct compose *c, const char *kept)
 
 static bool may_keep(const struct compose *c, const struct variable *stored, bool lacks_file)
 {
-	return c->options->keeps_variables || lacks_file || stored->by_hand;
+	return !stored->is_dropped &&
+	       (c->options->keeps_variables || lacks_file || stored->by_hand);
 }
 
 /* Defines a stored variable in `map`, and records it as `key`. */
@@ -41,15 +42,22 @@ static const struct node *define(struct compose *c, const struct variables *scop
 
 /* --- variables */
 
-/* The project's `.env` may also be the env file of a service. */
+/* The project's `.env` may also be the env file of a service, and `secret set` names no kind. */
 static const struct variable *find_stored(const struct compose *c, const char *name)
 {
-	const struct variable line = { .name = (char *)name,
-				       .kind = VARIABLE_PASSED,
-				       .file = VARIABLE_MAIN_FILE };
+	const struct variable *found = nullptr;
 
-	return variable_find(&c->stored->variables, &(struct variable){ .name = (char *)name })
-		       ?: variable_find(&c->stored->variables, &line);
+	for (size_t i = 0; i < c->stored->variables.count; i++) {
+		const struct variable *stored = &c->stored->variables.items[i];
+
+		if (!streq(stored->name, name) || stored->is_dropped)
+			continue;
+		if (stored->kind == VARIABLE_SUBSTITUTED && !stored->file)
+			return stored;
+		if (streq(stored->file, VARIABLE_MAIN_FILE) || (!found && stored->by_hand))
+			found = stored;
+	}
+	return found;
 }
 
 const struct node *keeping_variable(const struct variables *scope, const char *name)
@@ -138,7 +146,7 @@ static bool has_equal_files(const struct node *a, const struct node *b)
 static bool is_line_of_service(const struct compose *c, const struct variable *stored,
 			       const struct node *service)
 {
-	return streq(stored->service, compose_name(c, service->key)) &&
+	return streq(stored->service, compose_name(c, service->key)) && !stored->is_dropped &&
 	       !node_get(node_get(service, "environment"), stored->name) &&
 	       !node_get(compose_at(service, COMPOSE_OWN "/env"), stored->name);
 }
@@ -185,8 +193,19 @@ const struct node *keeping_find_source(const struct compose *c, const struct nod
 	return nullptr;
 }
 
+/* The absent file may have replaced the line, or the present one may have changed since. */
+static void check_line(struct compose *c, const struct variable *stored, const struct node *line)
+{
+	if (stored->value && !stored->written && !streq(stored->value, line->text))
+		compose_error(
+			c, line,
+			"cannot choose the value of %s: the service has another one, which may "
+			"be from an absent env file; " KEEPING_NEXT_ONCE,
+			stored->name);
+}
+
 void keeping_service_lines(struct compose *c, const struct node *source, const char *service,
-			   const struct variables *scope)
+			   const struct variables *scope, bool replaces)
 {
 	for (size_t i = 0; i < 2 * c->stored->variables.count; i++) {
 		const size_t count = c->stored->variables.count;
@@ -196,9 +215,14 @@ void keeping_service_lines(struct compose *c, const struct node *source, const c
 					      .service = (char *)compose_name(c, service) };
 		const bool is_new = stored->by_hand && !stored->file && !stored->service &&
 				    streq(scope->file, VARIABLE_MAIN_FILE);
+		const struct node *line = node_get(scope->values, stored->name);
 
 		if ((!is_new && !is_line_of_service(c, stored, source)) ||
-		    (bool)stored->written != (i >= count) || node_get(scope->values, stored->name))
+		    (bool)stored->written != (i >= count))
+			continue;
+		if (line && replaces && !is_new)
+			check_line(c, stored, line);
+		if (line)
 			continue;
 		define(c, scope, scope->values, stored, &key);
 		strv_push_unique(&given_find(c, &key)->services, xstrdup(key.service));
@@ -239,24 +263,45 @@ static bool may_show(const struct compose *c, const struct variable *stored)
 	       (!stored->services && !c->options->confine);
 }
 
+/* Returns the stored variable from which the project or an included one has kept this name. */
+static const struct variable *find_kept(const struct compose *c, const char *name)
+{
+	const struct variable *given = given_find(c, &(struct variable){ .name = (char *)name });
+
+	if (given && given->is_kept)
+		return find_stored(c, name);
+	for (size_t i = 0; i < c->stored->variables.count; i++) {
+		const struct variable *stored = &c->stored->variables.items[i];
+
+		given = stored->kind == VARIABLE_SUBSTITUTED && streq(stored->name, name)
+				? given_find(c, stored)
+				: nullptr;
+		if (given && given->is_kept)
+			return stored;
+	}
+	return nullptr;
+}
+
 static void check_use(struct compose *c, struct node *node, const char *name, const char *path)
 {
-	const struct node *kept = node_get(c->usage.kept, name);
-	const bool is_used =
-		kept && given_find(c, &(struct variable){ .name = (char *)name })->is_kept;
+	const struct variable *kept = find_kept(c, name);
+	const bool is_unknown = kept && !kept->value && !kept->written;
 	struct node *keys = node_make(c->usage.readable, name, NODE_MAP);
 
 	if (fnmatch("/services/*/image", path, FNM_PATHNAME) == 0)
 		compose_put(keys, "image", node, "");
-	if (!is_used ||
-	    (!strstr(kept->text, VARIABLE_UNKNOWN) && may_show(c, find_stored(c, name))))
+	if (!kept || (!is_unknown && may_show(c, kept)))
 		return;
-	if (strstr(kept->text, VARIABLE_UNKNOWN))
-		compose_error(c, node, "cannot keep variable %s: %s", name,
-			      c->stored->is_unread
-				      ? "this key may not read it; set it in .env or in "
-					"the environment"
-				      : KEEPING_UNKNOWN "; " KEEPING_NEXT_ONCE);
+	if (is_unknown && c->stored->is_unread)
+		compose_error(
+			c, node,
+			"cannot keep variable %s: this key may not read it; set it in .env or "
+			"in the environment",
+			name);
+	else if (is_unknown)
+		compose_error(c, node,
+			      "cannot keep variable %s: " KEEPING_UNKNOWN "; " KEEPING_NEXT_ONCE,
+			      name);
 	else
 		compose_error(c, node,
 			      "cannot keep variable %s: its value is secret so far, and would not "
@@ -265,12 +310,36 @@ static void check_use(struct compose *c, struct node *node, const char *name, co
 	node->text = "";
 }
 
+/* Checks the variables that begin in the first `length` bytes, or directly after them. */
+static void check_uses(struct compose *c, struct node *node, size_t length, const char *path)
+{
+	for (size_t i = 0; node->uses && node_text(node) && i < node->uses->count; i++)
+		if (node->uses->items[i].begin <= length)
+			check_use(c, node, node->uses->items[i].name, path);
+}
+
+/* Of a variable or a file, only the value is sealed, and neither its name nor that of a secret. */
+static void check_settings(struct compose *c, const struct node *settings, const char *path)
+{
+	NODE_EACH (item, settings) {
+		if (settings->type == NODE_LIST)
+			check_uses(c, item, strcspn(item->text, "="), path);
+		NODE_EACH (member, item)
+			if (!streq(member->key, "text"))
+				check_uses(c, member, SIZE_MAX, path);
+	}
+}
+
 static void check_node(struct compose *c, struct node *node, const char *path)
 {
-	if (is_sealed_at(path))
+	static char *const settings[] = { "env", "environment", "files", nullptr };
+
+	if (is_sealed_at(path)) {
+		if (strv_contains(settings, node->key ?: ""))
+			check_settings(c, node, path);
 		return;
-	for (size_t i = 0; node->uses && node_text(node) && i < node->uses->count; i++)
-		check_use(c, node, node->uses->items[i].name, path);
+	}
+	check_uses(c, node, SIZE_MAX, path);
 	/* The keys of `x-ployz` count as those of its parent. */
 	NODE_EACH (item, node) {
 		_cleanup_free_ char *below = xasprintf("%s/%s", path, item->key ?: "item");

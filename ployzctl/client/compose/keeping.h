@@ -44,9 +44,10 @@ bool keeping_read(struct compose *c, const struct node *at, const char *path, bo
  * had them: itself, or one with the same files. `services` is without the lines of env files. */
 const struct node *keeping_find_source(const struct compose *c, const struct node *services,
 				       const char *name);
-/* Adds these lines to `scope`, unless they are there. */
+/* Adds these lines to `scope`, unless they are there. `replaces`: they stand for an absent file
+ * that follows the lines in `scope`. */
 void keeping_service_lines(struct compose *c, const struct node *source, const char *service,
-			   const struct variables *scope);
+			   const struct variables *scope, bool replaces);
 /* Records the variables in keys that are not sealed. If a kept one was secret so far, it is refused
  * there, and its text is removed, so that no message shows it. */
 void keeping_check(struct compose *c, struct node *project);

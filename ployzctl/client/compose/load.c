@@ -178,12 +178,16 @@ static void read_files(const struct part *part, struct node *service, const char
 	struct compose *c = part->compose;
 	struct node *files = compose_at(service, list), *own = section(service, key);
 	const bool is_env = streq(key, "environment");
+	const struct node *last_absent = NULL;
 	const struct variables given = { .outer = &part->scope, .values = own };
 	struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL,
 				  .is_passed = true };
 
 	if (!files || files->type != NODE_LIST || (!own && compose_at(service, key)))
 		return;
+	NODE_EACH (file, source ? files : NULL)
+		if (!compose_is_file(c, compose_text(file, "path") ?: "/"))
+			last_absent = file;
 	NODE_EACH (file, files) {
 		const char *path = compose_text(file, "path");
 
@@ -193,9 +197,11 @@ static void read_files(const struct part *part, struct node *service, const char
 				      list);
 		else if (!read_file(c, file, source, &read) && is_env)
 			node_set(c->usage.files, service->key, node_string(file, path));
+		if (file == last_absent)
+			keeping_service_lines(c, source, service->key, &read, true);
 	}
-	if (source)
-		keeping_service_lines(c, source, service->key, &read);
+	if (source && !last_absent)
+		keeping_service_lines(c, source, service->key, &read, false);
 	NODE_EACH (value, own)
 		node_set(read.values, value->key, value);
 	NODE_EACH (file, is_env ? files : NULL) {

@@ -25,6 +25,7 @@ static const struct codec_field variable_fields[] = {
 	FLAG(struct variable, is_readable),
 	FLAG(struct variable, is_in_image),
 	FLAG(struct variable, by_hand),
+	FLAG(struct variable, is_dropped),
 	CHANGED(struct variable),
 	FIELD_END,
 };
@@ -70,6 +71,8 @@ static const struct codec_field stored_variables_fields[] = {
 	FIELD_LIST(struct stored_variables, edits, n_edits, CODEC_LIST, &variable_edit_schema),
 	FIELD(struct stored_variables, applied, CODEC_INT),
 	FIELD(struct stored_variables, marks, CODEC_STRV),
+	FIELD(struct stored_variables, revision, CODEC_INT),
+	FIELD(struct stored_variables, hash, CODEC_STRING),
 	FIELD_END,
 };
 const struct codec_schema stored_variables_schema = SCHEMA(stored_variables);

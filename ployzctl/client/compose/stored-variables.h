@@ -28,6 +28,7 @@ struct variable {
 	bool is_readable; /* it stands in a key that is not sealed */
 	bool is_in_image; /* one of these keys is `image` */
 	bool by_hand;	  /* `secret set` has given the value, so no file needs to have it */
+	bool is_dropped;  /* the project has it no more; only a rollback needs its last value */
 	char *changed_at; /* RFC 3339 */
 	char *changed_by; /* an operator */
 
@@ -74,6 +75,9 @@ struct stored_variables {
 	size_t n_edits;
 	int64_t applied; /* the edits up to this number are in `variables` */
 	char **marks;	 /* of the manifest that has these values; see stored_marks() */
+	/* If `hash` is set, these values count only if the next revision has that manifest. */
+	int64_t revision;
+	char *hash;
 
 	/* These are not stored, and are not copied. */
 	int64_t version; /* of the secret; 0: none */

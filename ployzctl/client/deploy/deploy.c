@@ -72,7 +72,11 @@ static int choose_secrets(const struct deploy_task *task, struct failure *failur
 	_cleanup_free_ char *after = nullptr;
 	int r = 0;
 
-	passwords_unpin(task->manifest, task->verb, task->supplied);
+	/* A backup goes back like a rollback. A copy of it has no newer passwords. */
+	passwords_unpin(task->manifest,
+			operation_has(task->verb, TRAIT_FROM_BACKUP) && !task->lineage ? VERB_ROLLBACK
+										       : task->verb,
+			task->supplied);
 	r = secrets_prepare(task->ctl, task->manifest, task->supplied, !task->ctl->options.dry_run,
 			    failure);
 	after = before && r == 0 ? manifest_hash(task->manifest) : nullptr;

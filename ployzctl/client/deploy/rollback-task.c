@@ -36,7 +36,7 @@ int rollback_store_values(void *userdata)
 	struct rollback_values *r = userdata;
 
 	if (r->next &&
-	    stored_write(&r->reader, r->stored, r->next, r->values.manifest, &failure) < 0)
+	    stored_write(&r->reader, r->stored, r->next, r->values.manifest, r->head, &failure) < 0)
 		terminal_line(stderr, "warning: a deploy without .env may lack newer variables: %s",
 			      failure.message ?: "interrupted");
 	return versions_store(&r->values);

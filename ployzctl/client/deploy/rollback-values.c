@@ -7,6 +7,7 @@
 
 void rollback_values_clear(struct rollback_values *r)
 {
+	head_free(r->head);
 	pairs_free(&r->versions);
 	strv_free(r->kept);
 	stored_variables_free(r->stored);
@@ -97,9 +98,9 @@ static int choose_values(struct rollback_values *r, int64_t revision)
 	_cleanup_free_ char *names = NULL;
 	int code = 0;
 
-	newest.stored = r->stored = stored_read(&r->own, NULL, r->values.committed);
+	newest.stored = r->stored = stored_read(&r->own, r->head, r->values.committed);
 	if (r->stored->version)
-		target = stored_read(&r->own, NULL, r->values.manifest);
+		target = stored_read(&r->own, r->head, r->values.manifest);
 	record_read(&r->values);
 	newest_find(&newest, &r->values, false);
 	r->kept = steal(newest.names);
@@ -130,7 +131,7 @@ static int keep_newest(struct rollback_values *r, const struct release *release,
 	_cleanup_free_ char *ours = release_hash(release->manifest, &release->digests);
 	_cleanup_free_ char *theirs = release_hash(current->manifest, &current->digests);
 
-	if (streq(ours, theirs))
+	if (r->head && r->head->n_services && streq(ours, theirs))
 		return session_refuse(
 			FAILURE_REFUSED, "to return to the earlier values, add --accept-variables",
 			"cannot roll back namespace %s: that revision differs only in "
@@ -157,7 +158,9 @@ int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct release *release = revisions->items[0].content;
 	const struct revision_list *list = &revisions->list;
-	const int64_t current = REVISION_CURRENT, revision = list->rows[list->count - 1].number;
+	const int64_t revision = list->rows[list->count - 1].number;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, release->ns, NULL);
+	int64_t current = REVISION_CURRENT;
 	_cleanup_(manifest_freep) struct manifest *original = NULL;
 	int code = 0;
 
@@ -171,7 +174,12 @@ int rollback_values_apply(struct rollback_values *r, struct ployzctl *ctl,
 	code = own_read(&r->own);
 	if (code || (!own_applies(&r->own) && !r->reader.stored.count))
 		return code;
-	if (revisions_read(ctl, release->ns, &current, 1, &r->current, &failure) < 0)
+	/* After a removal, the newest values are those of the revision before it. */
+	for (size_t i = 0; !list->rows[list->count - 1].release && i < list->count; i++)
+		if (list->rows[i].release)
+			current = list->rows[i].number;
+	if (revisions_read(ctl, release->ns, &current, 1, &r->current, &failure) < 0 ||
+	    await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, &r->head, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (r->current.items[0].content)
 		r->values.committed = r->current.items[0].content->manifest;

@@ -10,7 +10,8 @@ struct rollback_values {
 	struct secret_reader reader;
 	struct own_values own;
 	struct values values;
-	struct revisions current;
+	struct revisions current; /* the last revision with services */
+	struct head *head;
 	struct stored_variables *stored, *next; /* before and after the rollback; or NULL */
 	char **kept;	       /* the variables and secrets that keep their newest values */
 	struct pairs versions; /* of the secrets that have these values */

@@ -31,17 +31,19 @@ static const char *choose(struct newest *newest, const char *name, const struct 
 {
 	_cleanup_free_ char *digest = variable_hash(old, strlen(old));
 	const bool was_replaced = stored_has_replaced(newest->stored, name, digest);
+	const struct variable *any = variable_named(&newest->stored->variables, name);
 	const char *value = now ? now->value : nullptr;
 
-	/* `secret rm` has removed it. */
-	if (was_replaced && !variable_named(&newest->stored->variables, name))
-		value = "";
+	/* The service may have had the line from a file that it does not read any more. */
+	if (was_replaced && !now)
+		value = any ? any->value : "";
 	if (!value || streq(value, old) || is_release(newest, name) || (!*old && !was_replaced))
 		return nullptr;
 	/* Only the variables within this one have changed, and each is judged by itself. */
 	if (now && now->written && !stored_has_replaced(newest->stored, name, nullptr))
 		return nullptr;
-	strv_push_unique(&newest->names, xstrdup(name));
+	strv_push_unique(&newest->names,
+			 xasprintf("%s%s", name, any ? "" : " (removed, so empty)"));
 	return value;
 }
 
@@ -90,19 +92,19 @@ char *newest_text(struct newest *newest, const struct place *place, const char *
 }
 
 /* A manifest that names several versions of a secret has chosen them on purpose. */
-int64_t newest_version(struct newest *newest, const struct manifest *earlier,
-		       const struct manifest *committed, const char *secret)
+bool newest_replaces(struct newest *newest, const struct manifest *earlier, const char *secret,
+		     int64_t now)
 {
-	const int64_t old = secret_pinned(earlier, secret), now = secret_pinned(committed, secret);
+	const int64_t old = secret_pinned(earlier, secret);
 
-	if (now <= old ||
-	    (secret_is_generated(secret) && !variable_named(&newest->stored->variables, secret)))
-		return 0;
+	/* The version of a file was chosen by its content, and may be an older one. */
+	if (!now || now == old || (now < old && !secret_is_generated(secret)))
+		return false;
 	for (size_t i = 0; i < earlier->n_services; i++)
 		for (const struct setting *at = nullptr;
 		     (at = service_secret(&earlier->services[i], at));)
 			if (streq(at->secret, secret) && at->version != old)
-				return 0;
+				return false;
 	strv_push_unique(&newest->names, xasprintf("secret %s", secret));
-	return now;
+	return true;
 }

@@ -34,6 +34,34 @@ static void find_text(struct newest *newest, struct values *values, struct place
 		set_text(values, place.setting, text);
 }
 
+static bool has_digest(struct secret_reader *reader, const struct variable *file, int64_t version)
+{
+	const struct plaintext *text = reader_open(reader, file->name, version);
+	_cleanup_free_ char *digest = text ? variable_hash(text->text, text->size) : nullptr;
+
+	return digest && streq(digest, file->digest);
+}
+
+/* Returns the version with the newest value, also if no service uses the secret today; or 0. */
+static int64_t find_version(const struct newest *newest, const struct values *values,
+			    const struct setting *setting)
+{
+	const struct secret *secret = reader_secret(values->reader, setting->secret);
+	const struct variable *file = variable_named(&newest->stored->variables, setting->secret);
+	const int64_t committed = secret_pinned(values->committed, setting->secret);
+
+	if (!secret || !secret->n_versions)
+		return 0;
+	if (!secret_is_generated(secret->name))
+		return committed ?: secret->last;
+	if (!file || has_digest(values->reader, file, setting->version))
+		return 0;
+	for (size_t i = secret->n_versions; !committed && i-- > 0;)
+		if (has_digest(values->reader, file, secret->versions[i].version))
+			return secret->versions[i].version;
+	return committed;
+}
+
 void newest_find(struct newest *newest, struct values *values, bool replaces)
 {
 	_cleanup_(places_clear) struct places places = places_list(values);
@@ -46,9 +74,9 @@ void newest_find(struct newest *newest, struct values *values, bool replaces)
 		if (secret && secret_is_generated(secret) && (place->setting->field || place->uses))
 			find_text(newest, values, *place, replaces);
 		else if (secret)
-			version =
-				newest_version(newest, values->manifest, values->committed, secret);
-		if (version && replaces)
+			version = find_version(newest, values, place->setting);
+		if (version && newest_replaces(newest, values->manifest, secret, version) &&
+		    replaces)
 			secret_pin(values->manifest, secret, version);
 	}
 	strv_sort(newest->names);

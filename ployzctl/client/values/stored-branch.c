@@ -19,8 +19,11 @@ static bool is_replaced(const struct variable *variable, const struct own_values
 		return strv_contains(own->secrets, variable->name);
 	if (own_get(own, nullptr, variable->name))
 		return true;
-	if (!variable->services || variable->is_readable)
+	if (variable->is_readable)
 		return false;
+	/* It may be unused because an own value has replaced the text that had it. */
+	if (!variable->services)
+		return !variable->by_hand;
 	if (variable->kind == VARIABLE_SUBSTITUTED && values->uses)
 		return !is_in_a_text(variable, own, places);
 	for (char **service = variable->services; *service; service++)
@@ -68,6 +71,10 @@ void stored_for_branch(struct stored_variables *stored, const struct own_values 
 		codec_clear(&variable_edit_schema, &edits[--stored->n_edits]);
 	while (stored->n_replaced)
 		codec_clear(&replaced_value_schema, &stored->replaced[--stored->n_replaced]);
+	for (size_t i = stored->variables.count; i-- > 0;)
+		if (stored->variables.items[i].is_dropped)
+			variable_remove(&stored->variables, i);
 	stored->applied = 0;
+	free(steal(stored->hash));
 	stored_conceal(&stored->variables, own, values);
 }

@@ -53,6 +53,19 @@ enum stored_mark stored_marks_compare(char *const *a, char *const *b)
 	return mark;
 }
 
+bool stored_has_failed(const struct stored_variables *stored, const struct head *head,
+		       const char *committed)
+{
+	if (!stored->hash || !head || streq(stored->hash, committed))
+		return false;
+	for (size_t i = 0; i < head->n_earlier; i++)
+		if (head->earlier[i].revision == stored->revision + 1)
+			return !streq(head->earlier[i].hash, stored->hash);
+	if (head->revision == stored->revision + 1)
+		return !streq(head->hash, stored->hash);
+	return head->revision == stored->revision;
+}
+
 void stored_forget(struct stored_variables *stored, enum stored_mark differing)
 {
 	if (differing == MARK_SERVICES)

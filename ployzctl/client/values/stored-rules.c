@@ -50,13 +50,20 @@ static bool names_release(const char *name)
 bool stored_is_release(const struct stored_variables *stored, const char *name, bool is_readable,
 		       int64_t revision)
 {
+	const struct variable *variable = variable_named(&stored->variables, name);
+	const char *address =
+		variable && variable->value ? strstr(variable->value, "://") : nullptr;
+	int64_t last = MAX2(revision - RECENT_REVISIONS, 1) - 1;
 	size_t changes = 0;
 
-	if (names_credential(name) || str_starts(name, SECRET_OF_PROJECT))
+	if (names_credential(name) || str_starts(name, SECRET_OF_PROJECT) ||
+	    (address && strchr(address, '@')))
 		return false;
 	for (size_t i = 0; i < stored->n_replaced; i++)
-		changes += streq(stored->replaced[i].name, name) && stored->replaced[i].revision &&
-			   stored->replaced[i].revision >= revision - RECENT_REVISIONS;
+		if (streq(stored->replaced[i].name, name) && stored->replaced[i].revision > last) {
+			last = stored->replaced[i].revision;
+			changes++;
+		}
 	return is_readable || names_release(name) || changes >= FREQUENT_CHANGES;
 }
 
@@ -160,7 +167,7 @@ enum variable_change stored_judge(const struct stored_variables *stored,
 	return streq(given->value, "") ? VARIABLE_SAME : VARIABLE_ADDED;
 }
 
-/* Whether a variable that the deploy does not use stays for a later one. */
+/* Whether a variable that the deploy does not use stays for a later one that lacks its file. */
 static bool stays(const struct variable *variable, const struct stored_variables *given,
 		  bool lacks_file)
 {
@@ -181,9 +188,39 @@ static void add_given(struct stored_variables *next, const struct stored_variabl
 		replace(next, before, given, revision);
 		return;
 	}
-	added->by_hand = before->by_hand;
+	added->by_hand = before->by_hand && !before->is_dropped;
 	added->changed_at = xstrdup(before->changed_at);
 	added->changed_by = xstrdup(before->changed_by);
+}
+
+static void take_value(struct variable *variable, const struct variable *from)
+{
+	free(variable->value);
+	free(variable->written);
+	free(variable->digest);
+	variable->value = xstrdup(from->value);
+	variable->written = xstrdup(from->written);
+	variable->digest = xstrdup(from->digest);
+	variable->by_hand = from->by_hand;
+}
+
+/* A recovered line with variables is more often an entry of the Compose file. */
+static void add_unused(struct stored_variables *next, const struct variable *unused,
+		       const struct stored_variables *given, bool lacks_file)
+{
+	const struct variable *successor = variable_named(&given->variables, unused->name);
+	const bool is_dropped = unused->is_dropped || !stays(unused, given, lacks_file);
+	_cleanup_free_ char *digest = digest_of(unused);
+	struct variable *added = nullptr;
+
+	if (is_dropped && (successor || !digest || (unused->service && unused->written)))
+		return;
+	added = variable_add(&next->variables, unused);
+	strv_free(steal(added->services));
+	added->is_dropped = is_dropped;
+	/* A file that the project names again must not bring a replaced value back. */
+	if (successor && digest && find_replaced(next, unused->name, digest))
+		take_value(added, successor);
 }
 
 struct stored_variables *stored_next(const struct stored_variables *stored,
@@ -198,8 +235,8 @@ struct stored_variables *stored_next(const struct stored_variables *stored,
 	for (size_t i = 0; i < stored->variables.count; i++) {
 		const struct variable *unused = &stored->variables.items[i];
 
-		if (!variable_find(&given->variables, unused) && stays(unused, given, lacks_file))
-			strv_free(steal(variable_add(&next->variables, unused)->services));
+		if (!variable_find(&given->variables, unused))
+			add_unused(next, unused, given, lacks_file);
 	}
 	for (char **file = given->env_files; file && *file; file++)
 		strv_push_unique(&next->env_files, xstrdup(*file));
@@ -240,9 +277,9 @@ static void apply_edit(struct stored_variables *stored, const struct variable_ed
 		if (!streq(variable->name, edit->name) ||
 		    (edit->file && !streq(variable->file, edit->file)))
 			continue;
-		found = true;
+		found |= !variable->is_dropped;
 		replace(stored, variable, &wanted, revision);
-		if (edit->value)
+		if (edit->value && !variable->is_dropped)
 			set_by_hand(variable, edit);
 		else
 			variable_remove(&stored->variables, i);
@@ -287,18 +324,18 @@ struct stored_variables *stored_rolled_back(const struct stored_variables *store
 		const struct variable *old = counterpart(&target->variables, now);
 		struct variable *added = variable_add(&next->variables, now);
 
-		if (!old)
-			strv_free(steal(added->services));
+		if (!old || !added->services) {
+			strv_free(added->services);
+			added->services = old ? strv_copy(old->services) : nullptr;
+		}
+		added->is_dropped &= !old || old->is_dropped;
 		if (!old || !returns(stored, old, earlier, revision))
 			continue;
 		if (variable_differs(old, now))
 			replace(next, earlier == EARLIER_ACCEPTED ? now : nullptr, old, revision);
 		if (variable_differs(old, now) || (!old->value && !old->digest)) {
-			set_by_hand(added, &(struct variable_edit){ .value = old->value });
-			free(added->digest);
-			added->digest = xstrdup(old->digest);
-			added->written = xstrdup(old->written);
-			added->by_hand = old->by_hand;
+			take_value(added, old);
+			free(steal(added->changed_at));
 		}
 	}
 	for (size_t i = 0; i < target->variables.count; i++) {

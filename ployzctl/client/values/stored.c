@@ -36,9 +36,10 @@ static struct stored_variables *read_version(struct secret_reader *reader,
 
 /* Returns the newest of the versions that describe the manifest best. */
 static struct stored_variables *read_best(struct secret_reader *reader, const struct secret *secret,
-					  const struct manifest *manifest,
+					  const struct head *head, const struct manifest *manifest,
 					  enum stored_mark *ret_mark)
 {
+	_cleanup_free_ char *hash = manifest ? manifest_hash(manifest) : nullptr;
 	_cleanup_(strv_freep) char **marks = manifest ? stored_marks(manifest) : nullptr;
 	struct stored_variables *best = nullptr;
 
@@ -49,7 +50,7 @@ static struct stored_variables *read_best(struct secret_reader *reader, const st
 		const enum stored_mark mark =
 			marks && stored ? stored_marks_compare(stored->marks, marks) : MARKS;
 
-		if (!stored || (best && mark <= *ret_mark))
+		if (!stored || stored_has_failed(stored, head, hash) || (best && mark <= *ret_mark))
 			continue;
 		stored_variables_free(best);
 		best = steal(stored);
@@ -128,7 +129,7 @@ struct stored_variables *stored_read(const struct own_values *own, const struct 
 		last ? read_version(reader, last) : nullptr;
 	enum stored_mark differing = MARKS;
 	struct stored_variables *stored =
-		is_new ? nullptr : read_best(reader, secret, running, &differing);
+		is_new ? nullptr : read_best(reader, secret, head, running, &differing);
 
 	if (stored && running)
 		forget(stored, differing, own, running);
@@ -204,6 +205,12 @@ static char *text_of(struct stored_variables *stored, const char *ns)
 
 	if (strlen(text) <= (size_t)SECRET_VALUE_MAX || !stored->marks)
 		return text;
+	for (size_t i = 0; i < stored->variables.count; i++)
+		if (stored->variables.items[i].is_dropped) {
+			secret_text_free(text);
+			variable_remove(&stored->variables, i);
+			return text_of(stored, ns);
+		}
 	terminal_line(stderr,
 		      "note: the variables of namespace %s have more than %d KiB, so a deploy "
 		      "without .env has only those that a container gets",
@@ -255,12 +262,16 @@ static bool is_stored(const struct stored_variables *before, const struct stored
 
 int stored_write(struct secret_reader *reader, const struct stored_variables *before,
 		 struct stored_variables *stored, const struct manifest *manifest,
-		 struct failure *failure)
+		 const struct head *head, struct failure *failure)
 {
+	_cleanup_free_ char *hash = head ? manifest_hash(manifest) : nullptr;
 	_cleanup_(secret_set_freep) struct secret_set *set = nullptr;
 
 	if (is_stored(before, stored, manifest))
 		return 0;
+	free(stored->hash);
+	stored->hash = head && !streq(hash, head->hash) ? steal(hash) : nullptr;
+	stored->revision = head ? head->revision : 0;
 	set = stored_seal(reader, stored, manifest, failure);
 	if (!set)
 		return -EREMOTEIO;

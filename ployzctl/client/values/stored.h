@@ -1,7 +1,8 @@
 /* The variables of a namespace, which the secret SECRET_VARIABLES has by name.
  *
- * A deploy or a rollback first stores a version with the marks of its manifest. The version with
- * the marks of the committed manifest is in force. So the values change with the commit, also if
+ * A deploy or a rollback first stores a version with the marks of its manifest. Of those whose
+ * deploy has not failed, the newest with the marks of the committed manifest is in force.
+ * So the values change with the commit, also if
  * the client has gone, and a failed deploy changes none. If no version has these marks, as after a
  * deploy of an older ployzctl, the values are recovered from the revision.
  *
@@ -53,6 +54,10 @@ enum stored_mark { MARK_SERVICES, MARK_SECRETS, MARK_SETTINGS, MARK_IMAGES, MARK
 char **stored_marks(const struct manifest *manifest);
 /* Returns the first mark that differs, or MARKS. */
 enum stored_mark stored_marks_compare(char *const *a, char *const *b);
+/* Whether the head shows that the version's deploy has not committed, or not yet. `committed` is
+ * the hash of the head's manifest; both may be NULL. */
+bool stored_has_failed(const struct stored_variables *stored, const struct head *head,
+		       const char *committed);
 /* Drops what a manifest that differs in this mark may have changed. */
 void stored_forget(struct stored_variables *stored, enum stored_mark differing);
 
@@ -83,10 +88,11 @@ struct stored_variables *stored_read(const struct own_values *own, const struct 
  * after setting `failure`. */
 struct secret_set *stored_seal(struct secret_reader *reader, struct stored_variables *stored,
 			       const struct manifest *manifest, struct failure *failure);
-/* Stores that version; `before` is the one in force. Returns like await_answer(). */
+/* Stores that version; `before` is the one in force. Unless `head` is NULL or has that manifest,
+ * the version counts only if the next revision has it. Returns like await_answer(). */
 [[nodiscard]] int stored_write(struct secret_reader *reader, const struct stored_variables *before,
 			       struct stored_variables *stored, const struct manifest *manifest,
-			       struct failure *failure);
+			       const struct head *head, struct failure *failure);
 
 /* A namespace with its variables. The caller sets `ctl` and `ns` of the reader. */
 struct namespace_variables {
@@ -111,9 +117,9 @@ struct newest {
  * uses, and otherwise NULL. */
 char *newest_text(struct newest *newest, const struct place *place, const char *text,
 		  const char *committed);
-/* Returns the newer version of a whole secret that a rollback keeps, or 0. */
-int64_t newest_version(struct newest *newest, const struct manifest *earlier,
-		       const struct manifest *committed, const char *secret);
+/* Whether a rollback keeps `now`, the version of a whole secret with its newest value, or 0. */
+bool newest_replaces(struct newest *newest, const struct manifest *earlier, const char *secret,
+		     int64_t now);
 
 /* --- newest.c */
 

@@ -73,7 +73,7 @@ void variable_target_clear(struct variable_target *target)
 static int check_file(const struct variable_target *target, const struct stored_variables *stored,
 		      const char *file)
 {
-	const struct variable *first = variable_named(&stored->variables, target->name);
+	const struct variable *first = nullptr;
 
 	if (file && !strv_contains(stored->env_files, file)) {
 		_cleanup_free_ char *files = strv_join(stored->env_files, ", ");
@@ -82,11 +82,14 @@ static int check_file(const struct variable_target *target, const struct stored_
 				      "cannot use --in %s: the env files of namespace %s are: %s",
 				      file, target->ns, stored->env_files ? files : "none");
 	}
-	for (size_t i = 0; first && !file && i < stored->variables.count; i++) {
+	for (size_t i = 0; !file && i < stored->variables.count; i++) {
 		const struct variable *other = &stored->variables.items[i];
 		_cleanup_free_ char *hint = nullptr;
 
-		if (!streq(other->name, target->name) || !variable_differs(first, other))
+		if (!streq(other->name, target->name) || !other->services)
+			continue;
+		first = first ?: other;
+		if (!variable_differs(first, other))
 			continue;
 		hint = other->file || first->file
 			       ? xasprintf("name its file, as in `--in %s`",
@@ -173,7 +176,7 @@ int variable_change(struct variable_target *target, const char *file, const char
 	*array_add(next->edits, next->n_edits) =
 		(struct variable_edit){ xstrdup(target->name), xstrdup(file), xstrdup(value),
 					.number = version };
-	if (stored_write(&n->reader, n->stored, next, manifest, &failure) < 0)
+	if (stored_write(&n->reader, n->stored, next, manifest, nullptr, &failure) < 0)
 		return await_report(n->reader.ctl, &failure);
 	warn_if_unused(target, edited, file);
 	return report(target, value, version);
@@ -263,7 +266,8 @@ int variable_rows_read(struct ployzctl *ctl, const char *ns, struct variable_row
 		const struct variable *variable = &n.stored->variables.items[i];
 
 		/* A recovered line with variables is an entry of the Compose file. */
-		if (variable->kind != VARIABLE_FILE && !(variable->service && variable->written))
+		if (variable->kind != VARIABLE_FILE && !variable->is_dropped &&
+		    !(variable->service && variable->written))
 			add_row(rows, n.stored, variable, &n);
 	}
 	if (rows->count)

@@ -54,7 +54,7 @@ configs: {app: {content: 'config ${PAY_KEY}'}}
 secrets: {file: {file: key.txt}, variable: {environment: PAY_KEY}}
 volumes: {data: {}}
 END
-printf '%s\n' PAY_KEY=canary-key 'NESTED=https://${PAY_KEY}@pay.test/' DB_HOST=canary.db DB_NAME=shop LOG_LEVEL=info >.env
+printf '%s\n' PAY_KEY=canary-key 'NESTED=https://${PAY_KEY}@pay.test/' DB_HOST=canary.db DB_NAME=shop LOG_VERSION=info >.env
 printf canary-file >key.txt
 printf '%s\r\n' "PAY_KEY='own\$key'" PAY_KYE=typo SANDBOX=1 MAIL_HOST= >"$work/own.env"
 should ctl deploy
@@ -70,7 +70,7 @@ branch() { # branch NAME OPTION…: works without the project's files.
 set_secret pr-1/compose-secret-file own-file
 set_secret pr-1/file misnamed
 should branch pr-1 --env-file "$work/own.env"
-prints '^shared with shop: DB_NAME, LOG_LEVEL, MODE$'
+prints '^shared with shop: DB_NAME, LOG_VERSION, MODE$'
 prints 'nothing in the project uses variable PAY_KYE'
 prints 'no service of the branch uses secret pr-1/file; .*set pr-1/compose-secret-file'
 has_own pr-1 'own$key'
@@ -89,7 +89,7 @@ has_own pr-1 'own$key'
 should key ci rollback pr-1 --to 1
 lacks 'recorded as a deploy'
 has_own pr-1 'own$key'
-prints LOG_LEVEL=debug
+prints LOG_VERSION=debug
 cp -r . "$work/checkout"
 cd "$work/checkout" || bail 'cannot enter the checkout'
 sed -i '/canary/d; s/debug/warn/' .env
@@ -131,14 +131,14 @@ case_result 'refused: a value that would not take effect everywhere (ployzctl ch
 should key ci branch shop pr-4 --volumes fresh
 prints "^shared with shop: .*PAY_KEY"
 should ctl deploy
-prints '~ env.LOG_LEVEL: '
+prints '~ env.LOG_VERSION: '
 should key ci deploy --namespace pr-4
-prints '~ env.LOG_LEVEL: '
+prints '~ env.LOG_VERSION: '
 lacks 'env\.(PAY|URL)'
 should ctl rollback shop --dry-run
-prints '~ env.LOG_LEVEL: '
+prints '~ env.LOG_VERSION: '
 lacks 'env\.(PAY|URL)'
-fails env.LOG_LEVEL ctl diff shop 1
+fails env.LOG_VERSION ctl diff shop 1
 lacks 'env\.(PAY|URL)'
 should key ci branch shop pr-3 --env PAY_KEY=x --dry-run
 should key ci ns rm pr-4 --volumes --yes
@@ -163,7 +163,7 @@ project site <<'END'
 END
 release() { # release PASSWORD HOST LEVEL
 	printf 'PASSWORD=%s\nHOST=%s\nLEVEL=%s\n' "$@" >.env
-	should ctl deploy
+	should ctl deploy --accept-variables
 	ctl doctor >"$work/output" 2>&1
 }
 release old first info

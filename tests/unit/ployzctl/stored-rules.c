@@ -58,10 +58,10 @@ static void put_stored(struct strbuf *result, const struct stored_variables *sto
 {
 	for (size_t i = 0; i < stored->variables.count; i++) {
 		const struct variable *v = &stored->variables.items[i];
-		_cleanup_free_ char *text =
-			xasprintf("%s%s%s%s%s=%s%s%s", v->file ?: "", v->file ? ":" : "", v->name,
-				  v->by_hand ? "^" : "", v->services ? "+" : "", v->value ?: "?",
-				  v->written ? "<" : "", v->written ?: "");
+		_cleanup_free_ char *text = xasprintf(
+			"%s%s%s%s%s%s=%s%s%s", v->is_dropped ? "-" : "", v->file ?: "",
+			v->file ? ":" : "", v->name, v->by_hand ? "^" : "", v->services ? "+" : "",
+			v->value ?: "?", v->written ? "<" : "", v->written ?: "");
 
 		put(result, text);
 	}
@@ -104,6 +104,7 @@ static const struct row judgements[] = {
 	{ "a token in a readable key", { "has=TOKEN=2 had=TOKEN=1", "TOKEN!=1" }, "returns" },
 	{ "the hash of a commit", { "has=GIT_SHA=2 had=GIT_SHA=1", "GIT_SHA=1" }, "changed" },
 	{ "a name that only begins so", { "has=TAG_URL=2 had=TAG_URL=1", "TAG_URL=1" }, "returns" },
+	{ "an address with a password", { "has=DB=x://u:p@h had=DB=1", "DB!=1" }, "returns" },
 	{ "who deploys", { "has=USER=2 had=USER=1", "USER=1" }, "changed" },
 	{ "two recent changes", { "has=A=3 had=A=1,A=2", "A=1" }, "returns" },
 	{ "three recent changes", { "has=A=4 had=A=1,A=2,A=3 last=8", "A=1" }, "changed" },
@@ -127,9 +128,17 @@ static const struct row deploys[] = {
 	{ "a value is replaced", { "has=A^=1", "A=2" }, "A=2 (A=1)" },
 	{ "one returns on purpose", { "has=A=2 had=A=1", "A=1" }, "A=1 (A=2)" },
 	{ "an equal one stays by hand", { "has=A^=1", "A+=1" }, "A^+=1" },
-	{ "a line that .env lacks goes", { "has=A=1,B^+=2", "" }, "B^=2" },
+	{ "a line that .env lacks goes", { "has=A=1,B^+=2", "" }, "-A=1 B^=2" },
+	{ "a new value replaces that of a dropped line",
+	  { "has=a:A=1 read=a", "b:A=2" },
+	  "b:A=2 (A=1)" },
+	{ "and that of a file that is not read",
+	  { "has=a:A=1,b:A=1", "b:A=2" },
+	  "b:A=2 a:A=2 (A=1)" },
 	{ "without .env it stays", { "has=A+=1 no-file", "" }, "A=1" },
-	{ "so do the lines of a file that is not read", { "has=a:A=1,b:B=2 read=b", "" }, "a:A=1" },
+	{ "so do the lines of a file that is not read",
+	  { "has=a:A=1,b:B=2 read=b", "" },
+	  "a:A=1 -b:B=2" },
 };
 
 static void edit(const struct words *words, const char *const *input, struct strbuf *result)
@@ -203,6 +212,31 @@ static const struct row marks[] = {
 	{ "no marks", { "", "" }, "A=1 B=? C=?" },
 };
 
+/* The version is for the manifest `new` after revision 3. The inputs are the head's words. */
+static void failed(const struct words *words, const char *const *input, struct strbuf *result)
+{
+	const struct stored_variables stored = { .revision = 3, .hash = (char *)input[1] };
+	struct head_revision fourth = { .revision = 4, .hash = word(words, "fourth") };
+	const struct head head = { .revision = word_number(words, "revision", 0),
+				   .hash = word(words, "hash"),
+				   .earlier = &fourth,
+				   .n_earlier = fourth.hash != nullptr };
+
+	put(result,
+	    stored_has_failed(&stored, &head, word(words, "manifest")) ? "failed" : nullptr);
+}
+
+static const struct row failures[] = {
+	{ "nothing has committed", { "revision=3 hash=old", "new" }, "failed" },
+	{ "a version that needs no commit", { "revision=3 hash=old" }, "" },
+	{ "its deploy has committed", { "revision=4 hash=new", "new" }, "" },
+	{ "another one has", { "revision=4 hash=other", "new" }, "failed" },
+	{ "a scale has followed", { "revision=5 hash=other fourth=new", "new" }, "" },
+	{ "and has followed another", { "revision=5 hash=x fourth=other", "new" }, "failed" },
+	{ "a restored namespace has other numbers", { "revision=3 manifest=new", "new" }, "" },
+	{ "the head does not remember", { "revision=20 hash=other", "new" }, "" },
+};
+
 static void conceal(const struct words *words, const char *const *input, struct strbuf *result)
 {
 	_cleanup_(stored_variables_freep) struct stored_variables *stored = stored_of_words(words);
@@ -214,8 +248,9 @@ static void conceal(const struct words *words, const char *const *input, struct 
 }
 
 static const struct row concealments[] = {
-	{ "an own value", { "has=A=1,B=2", "A=own" }, "A=? B=2" },
-	{ "a text with variables may have it", { "has=B=x1<x$A", "A=own" }, "B=?<x$A" },
+	{ "an own value", { "has=A+=1,B+=2", "A=own" }, "A+=? B+=2" },
+	{ "an unused one, unless it is new", { "has=B=1,C^=2", "A=own" }, "B=? C^=2" },
+	{ "a text with variables may have it", { "has=B+=x1<x$A", "A=own" }, "B+=?<x$A" },
 	{ "that of the only service", { "has=a:A+=1", "web/A=own" }, "a:A+=?" },
 	{ "that of another service", { "has=a:A+=1", "db/A=own" }, "a:A+=1" },
 	{ "a readable key needs it", { "has=A!+=1", "web/A=own" }, "A+=1" },
@@ -247,7 +282,8 @@ static const struct row texts[] = {
 	{ "a part of a release", { "has=A!=22", URL }, "" },
 	{ "an unknown value", { "has=A=?", URL }, "" },
 	{ "a variable that is not used any more", { "has=B=2", URL }, "" },
-	{ "a revoked one", { "had=A=1", URL }, "u:@h for A" },
+	{ "a revoked one", { "had=A=1", URL }, "u:@h for A (removed, so empty)" },
+	{ "a replaced line of another service", { "has=a:URL=2 had=URL=1", "1" }, "2 for URL" },
 	{ "one that was not set", { "has=A=2", "u:@h", "[['A',2,2,0]]" }, "" },
 	{ "within another variable", { "has=A=2,URL=u:2@h<$A", NESTED }, "u:2@h for A" },
 	{ "that one has changed", { "has=A=1,URL=v:1<$A had=URL=x", NESTED }, "v:1 for URL" },
@@ -304,6 +340,7 @@ int main(void)
 	ROWS_CHECK(edits, edit);
 	ROWS_CHECK(rollbacks, roll_back);
 	ROWS_CHECK(marks, forget);
+	ROWS_CHECK(failures, failed);
 	ROWS_CHECK(concealments, conceal);
 	ROWS_CHECK(texts, newest);
 	ROWS_CHECK(selections, choose);

@@ -120,6 +120,24 @@ static void checkout_is_enough(void)
 	write_file("compose.yaml", WEB("${TAG}") "    ports: ['${KEY}']\n" END);
 	refuses("deploy", EXIT_USAGE, "variable KEY: its value is secret so far");
 	omits("key-2");
+	write_file("compose.yaml", WEB("1") "  a: {image: a, environment: ['X${KEY}=1']}\n" END);
+	refuses("plan", EXIT_USAGE, "variable KEY: its value is secret so far");
+	omits("key-2");
+	cluster_end();
+}
+
+static void included_project(void)
+{
+	begin("name: shop\nservices: {web: {image: site}}\n");
+	write_file("compose.yaml",
+		   "name: shop\ninclude: [config/part.yaml]\nservices: {web: {image: site}}\n");
+	write_file("config/part.yaml", "services: {a: {image: a, environment: {K: '${K}'}}}\n");
+	write_file("config/.env", "K=inner\n");
+	should("deploy");
+	unlink("config/.env");
+	keeps_manifest("deploy");
+	write_file("config/part.yaml", "services: {a: {image: 'a:${K}'}}\n");
+	refuses("deploy", EXIT_USAGE, "variable K: its value is secret so far");
 	cluster_end();
 }
 
@@ -358,6 +376,34 @@ static void deploy_undoes_itself(void)
 	cluster_end();
 }
 
+#define WORKER \
+	"  worker: {image: w, env_file: app.env, secrets: [token], environment: {P: '${P:?}'}}\n"
+#define WITHOUT_WORKER "name: shop\nservices:\n  web: {image: site}\n"
+
+static void rollback_to_removed_service(void)
+{
+	cluster_begin();
+	write_file("compose.yaml", WITHOUT_WORKER WORKER END);
+	write_file(".env", "P=p-1\n");
+	write_file("app.env", "LINE=line-1\n");
+	write_file("token.txt", "token-1");
+	should("deploy");
+	write_file(".env", "P=p-2\n");
+	write_file("app.env", "LINE=line-2\n");
+	write_file("token.txt", "token-2");
+	should("deploy");
+	write_file("compose.yaml", WITHOUT_WORKER);
+	write_file(".env", "\n");
+	should("deploy");
+	for (int i = 0; i < 2; i++) {
+		should("rollback shop --to 1");
+		runs_with("shop",
+			  "worker /run/secrets/token=token-2\nworker LINE=line-2\nworker P=p-2\n");
+		remove_namespace("shop", false);
+	}
+	cluster_end();
+}
+
 /* --- branches */
 
 static void preview(void)
@@ -407,6 +453,35 @@ static void after_upgrade(void)
 	cluster_end();
 }
 
+static void first_deploy_fails(void)
+{
+	begin(WEB("1") "  worker: {image: w, environment: {DEBUG: '${DEBUG:-0}'}}\n" END);
+	should("secret rm shop/" SECRET_VARIABLES " --yes");
+	as_laptop(DOTENV("key-2") "DEBUG=1\n");
+	cluster.deploy_exit = EXIT_FAILED;
+	run_line("deploy");
+	cluster.deploy_exit = 0;
+	should("deploy --dry-run");
+	as_checkout();
+	keeps_manifest("deploy");
+	cluster_end();
+}
+
+static void default_before_absent_file(void)
+{
+	cluster_begin();
+	write_file("compose.yaml",
+		   "name: shop\nservices: {web: {image: a, env_file: [a.env, b.env]}}\n");
+	write_file("a.env", "KEY=default\n");
+	write_file("b.env", "KEY=real\nOTHER=1\n");
+	should("deploy");
+	unlink("b.env");
+	keeps_manifest("deploy");
+	should("secret rm shop/" SECRET_VARIABLES " --yes");
+	refuses("deploy", EXIT_USAGE, "cannot choose the value of KEY");
+	cluster_end();
+}
+
 static void older_client(void)
 {
 	begin(SHOP("${TAG}"));
@@ -428,6 +503,7 @@ static void older_client(void)
 int main(void)
 {
 	checkout_is_enough();
+	included_project();
 	missing_lines();
 	failed_deploy_changes_nothing();
 	read_only_key();
@@ -440,8 +516,11 @@ int main(void)
 	rollback_keeps();
 	rollback_of_values();
 	deploy_undoes_itself();
+	rollback_to_removed_service();
 	preview();
 	after_upgrade();
+	first_deploy_fails();
+	default_before_absent_file();
 	older_client();
 	return tap_done();
 }
