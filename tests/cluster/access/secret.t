@@ -149,7 +149,7 @@ ctl_said deploy -f "$work/shop.yaml"
 is "$(get shop.test /env/PASSWORD)" "$second" 'the next deploy uses it'
 ctl_said diff shop 1
 like "$out" 'env.PASSWORD.version: 1 to 2' 'revisions differ in the version'
-ctl_said rollback shop
+ctl_said rollback shop --accept-variables
 exits 0 'back'
 is "$(get shop.test /env/PASSWORD)" "$variable" 'to the version of that revision'
 container=$(containers shop)

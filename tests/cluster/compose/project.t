@@ -61,7 +61,7 @@ run ployzctl deploy --plan-seq 1
 is "$code $(echo "$err" | grep -c 'building\|stored')" '5 0' 'an outdated plan builds and stores nothing'
 deploys 'a changed variable replaces its service' '1 to replace'
 ployzctl diff blog 1 2 >>"$work/printed"
-ok 'a rollback follows' ployzctl rollback blog --yes
+ok 'a rollback follows' ployzctl rollback blog --accept-variables
 like "$(web 'busybox env')" '^PASSWORD=hunter2$' 'with the earlier value'
 for page in two one; do
 	echo $page >web/page
