@@ -41,6 +41,34 @@ char *checkout_describe(const struct compose *c)
 	return xasprintf("commit %.*s%s%s%s", (int)length, commit, state, *cut ? ": " : "", cut);
 }
 
+/* COMPOSE_PROJECT_NAME may be in the `.env` that this checkout lacks. */
+static int check_other_name(const struct project *project)
+{
+	const struct compose *c = &project->compose;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = nullptr;
+
+	if (project->head || c->has_env_file || c->options->ns || node_get(c->project, "name") ||
+	    getenv("COMPOSE_PROJECT_NAME") || !str_starts(project->identity, "git:"))
+		return 0;
+	if (snapshot_read(project->ctl, &snapshot, &failure) < 0)
+		return await_report(project->ctl, &failure);
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+		_cleanup_free_ char *hint = nullptr;
+
+		if (!head->n_services || head->lineage || !streq(head->project, project->identity))
+			continue;
+		hint = xasprintf("add `--namespace %s`, or for a second copy `--namespace %s`",
+				 head->ns, c->ns);
+		return session_refuse(FAILURE_REFUSED, hint,
+				      "cannot name the project after its directory: it runs as "
+				      "namespace %s",
+				      head->ns);
+	}
+	return 0;
+}
+
 int checkout_identify(struct project *project)
 {
 	const struct compose *c = &project->compose;
@@ -57,5 +85,5 @@ int checkout_identify(struct project *project)
 		return 0;
 	project->is_foreign = identity_is_foreign(c->get_head(c->userdata), identity);
 	snprintf(project->identity, sizeof(project->identity), "%s", identity);
-	return project->head_code;
+	return project->head_code ?: check_other_name(project);
 }

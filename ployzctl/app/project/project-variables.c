@@ -141,6 +141,15 @@ char **project_variables_changed(const struct project *project)
 		      stored_is_release(c->stored, given->name, given->is_readable, revision)))
 			strv_push_unique(&names, label_of(given));
 	}
+	/* An old file may lack a line that a colleague has added. */
+	for (size_t i = 0; asks && i < c->stored->variables.count; i++) {
+		const struct variable *line = &c->stored->variables.items[i];
+
+		if (line->kind == VARIABLE_PASSED && line->services &&
+		    strv_contains(c->env_files, line->file ?: "") &&
+		    !variable_named(&c->given, line->name))
+			strv_push_unique(&names, xasprintf("%s (removed)", line->name));
+	}
 	strv_sort(names);
 	return names;
 }
@@ -149,7 +158,7 @@ int project_variables_confirm(const struct project *project, char *const *change
 {
 	_cleanup_free_ char *list = strv_join(changed, ", ");
 	_cleanup_free_ char *question =
-		xasprintf("Give namespace %s new values of %s?", project->compose.ns, list);
+		xasprintf("Change these variables of namespace %s: %s?", project->compose.ns, list);
 	int code = 0;
 
 	session_confirm(!changed || project->ctl->options.yes, question, "change variables", &code);

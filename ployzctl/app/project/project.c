@@ -451,6 +451,9 @@ int project_read(struct project *project, const struct compose_options *options)
 	if (c->project)
 		translate_project(c);
 	project->manifest = translate_finish(c);
+	/* Without the stored variables, the errors about missing ones would be false. */
+	if (project->stored && !c->stored)
+		return project->head_code;
 	if (!project->manifest && options->keeps_variables && c->ns && !has_services(project))
 		terminal_line(stderr,
 			      "warning: namespace %s does not exist or has expired, so it has no "

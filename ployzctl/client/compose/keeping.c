@@ -65,7 +65,7 @@ const struct node *keeping_variable(const struct variables *scope, const char *n
 	struct compose *c = scope->compose;
 	const struct variable *stored = c->stored && name ? find_stored(c, name) : nullptr;
 
-	if (!stored || !may_keep(c, stored, !c->has_env_file))
+	if (!stored || !may_keep(c, stored, !c->has_env_file) || c->get_own(c->userdata, name))
 		return nullptr;
 	return node_get(c->usage.kept, name)
 		       ?: define(c, scope, c->usage.kept, stored,
@@ -119,7 +119,12 @@ bool keeping_read(struct compose *c, const struct node *at, const char *path, bo
 
 	if (is_stored)
 		add_lines(c, scope, lacks_file, false);
-	if (!found && (is_required || compose_is_file(c, path)))
+	if (!found && is_required && lacks_file && is_stored && c->stored->version)
+		compose_error(c, at,
+			      "cannot read %s: it is absent, and the namespace does not have its "
+			      "lines; check the path, or deploy once with that file",
+			      compose_relative(c, c->cwd, path));
+	else if (!found && (is_required || compose_is_file(c, path)))
 		found = dotenv_read(c, at, path, streq(compose_text(at, "format"), "raw"), scope);
 	if (is_stored)
 		add_lines(c, scope, lacks_file, true);

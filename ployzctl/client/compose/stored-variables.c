@@ -119,9 +119,13 @@ struct variable *variable_find(const struct variable_list *list, const struct va
 	return nullptr;
 }
 
+/* A key is the same with another line end. */
 char *variable_hash(const char *bytes, size_t size)
 {
-	_cleanup_free_ char *hash = hash_hex(bytes, size);
+	_cleanup_free_ char *hash = nullptr;
 
+	while (size && (bytes[size - 1] == '\n' || bytes[size - 1] == '\r'))
+		size--;
+	hash = hash_hex(bytes, size);
 	return xstrndup(hash, HASH_DIGITS);
 }

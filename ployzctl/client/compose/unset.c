@@ -90,9 +90,10 @@ static void check_env_file(const struct compose_service *s, const struct service
 		    !node_get(node_get(s->to, "env"), name))
 			compose_error(c, file,
 				      "variable %s has a value in the committed revision, but %s "
-				      "is absent or empty now; restore that file, or write `%s=` "
-				      "into it to empty the variable on purpose",
-				      name, compose_relative(c, c->cwd, file->text), name);
+				      "is absent or empty now; restore that file, write `%s=` into "
+				      "it to empty the variable, or run `ployzctl secret rm %s/%s`",
+				      name, compose_relative(c, c->cwd, file->text), name, c->ns,
+				      name);
 	}
 }
 

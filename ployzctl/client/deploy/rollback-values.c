@@ -93,7 +93,7 @@ static int check_read(struct rollback_values *r)
 
 static int choose_values(struct rollback_values *r, int64_t revision)
 {
-	struct newest newest = { .revision = revision };
+	struct newest newest = { .revision = revision, .own = &r->own };
 	_cleanup_(stored_variables_freep) struct stored_variables *target = NULL;
 	_cleanup_free_ char *names = NULL;
 	int code = 0;
@@ -119,6 +119,7 @@ static int choose_values(struct rollback_values *r, int64_t revision)
 	if (r->kept)
 		newest_find(&newest, &r->values, true);
 	strv_free(newest.names);
+	r->is_changed = newest.changes_settings;
 	return 0;
 }
 

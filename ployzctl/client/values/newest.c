@@ -14,6 +14,35 @@ static void set_text(struct values *values, const struct setting *setting, const
 	values_make(values, setting->secret, text, strlen(text));
 }
 
+/* A password may have been text in the Compose file, or a default, before it became a variable. */
+static void find_literal(struct newest *newest, struct values *values, const struct place *place,
+			 bool replaces)
+{
+	const struct values committed = { .reader = values->reader };
+	const struct setting *now = place_in(place, values->committed);
+	struct setting *old = place->setting;
+	const char *text = now && now->field && secret_is_generated(now->secret)
+				   ? values_text(&committed, now)
+				   : nullptr;
+	const struct plaintext *bundle = nullptr;
+
+	if (!text || streq(text, old->text) || !variable_is_credential(old->key, text))
+		return;
+	strv_push_unique(&newest->names, xstrdup(old->key));
+	if (!replaces)
+		return;
+	free(steal(old->text));
+	old->secret = xstrdup(now->secret);
+	old->field = xstrdup(now->field);
+	old->version = secret_pinned(values->manifest, old->secret);
+	bundle = old->version ? values_secret(values, old) : map_get(&values->made, old->secret);
+	if (!bundle)
+		values_make(values, old->secret, "{}", strlen("{}"));
+	set_text(values, old, text);
+	json_array_clear(place->uses);
+	newest->changes_settings = true;
+}
+
 static void find_text(struct newest *newest, struct values *values, struct place place,
 		      bool replaces)
 {
@@ -75,6 +104,9 @@ void newest_find(struct newest *newest, struct values *values, bool replaces)
 			find_text(newest, values, *place, replaces);
 		else if (secret)
 			version = find_version(newest, values, place->setting);
+		else if (streq(place->kind, "env") &&
+			 !own_get(newest->own, place->service->name, place->setting->key))
+			find_literal(newest, values, place, replaces);
 		if (version && newest_replaces(newest, values->manifest, secret, version) &&
 		    replaces)
 			secret_pin(values->manifest, secret, version);

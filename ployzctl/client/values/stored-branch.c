@@ -52,6 +52,25 @@ void stored_conceal(struct variable_list *variables, const struct own_values *ow
 	}
 }
 
+/* A branch may well need a setting that its source has had once, but no revoked key. */
+static void keep_revoked(struct stored_variables *stored, const struct own_values *own)
+{
+	const size_t count = stored->n_replaced;
+
+	stored->n_replaced = 0;
+	for (size_t i = 0; i < count; i++) {
+		struct replaced_value *item = &stored->replaced[i];
+		const struct variable *now = variable_named(&stored->variables, item->name);
+
+		item->revision = 0;
+		if (variable_is_credential(item->name, now ? now->value : nullptr) &&
+		    !own_get(own, nullptr, item->name))
+			stored->replaced[stored->n_replaced++] = *item;
+		else
+			codec_clear(&replaced_value_schema, item);
+	}
+}
+
 /* A new variable that waits for the next deploy may be for this branch. A new value of one that is
  * in use does not fit the copied data. */
 void stored_for_branch(struct stored_variables *stored, const struct own_values *own,
@@ -69,8 +88,7 @@ void stored_for_branch(struct stored_variables *stored, const struct own_values 
 	stored_apply_edits(stored, 0);
 	while (stored->n_edits)
 		codec_clear(&variable_edit_schema, &edits[--stored->n_edits]);
-	while (stored->n_replaced)
-		codec_clear(&replaced_value_schema, &stored->replaced[--stored->n_replaced]);
+	keep_revoked(stored, own);
 	for (size_t i = stored->variables.count; i-- > 0;)
 		if (stored->variables.items[i].is_dropped)
 			variable_remove(&stored->variables, i);

@@ -24,15 +24,16 @@ bool variable_differs(const struct variable *a, const struct variable *b)
 
 /* --- the parts of a release */
 
-static bool names_credential(const char *name)
+bool variable_is_credential(const char *name, const char *value)
 {
-	static const char *const parts[] = { "KEY", "SECRET", "TOKEN",	    "PASS",
-					     "PWD", "AUTH",   "CREDENTIAL", "USERS" };
+	static const char *const parts[] = { "KEY",  "SECRET",	   "TOKEN", "PASS", "PWD",
+					     "AUTH", "CREDENTIAL", "USERS", "DSN",  "WEBHOOK" };
+	const char *address = value ? strstr(value, "://") : nullptr;
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		if (strcasestr(name, parts[i]))
 			return true;
-	return false;
+	return address && strchr(address, '@');
 }
 
 /* The first changes of these must not be refused either, and neither those of who deploys. */
@@ -51,13 +52,11 @@ bool stored_is_release(const struct stored_variables *stored, const char *name, 
 		       int64_t revision)
 {
 	const struct variable *variable = variable_named(&stored->variables, name);
-	const char *address =
-		variable && variable->value ? strstr(variable->value, "://") : nullptr;
 	int64_t last = MAX2(revision - RECENT_REVISIONS, 1) - 1;
 	size_t changes = 0;
 
-	if (names_credential(name) || str_starts(name, SECRET_OF_PROJECT) ||
-	    (address && strchr(address, '@')))
+	if (variable_is_credential(name, variable ? variable->value : nullptr) ||
+	    str_starts(name, SECRET_OF_PROJECT))
 		return false;
 	for (size_t i = 0; i < stored->n_replaced; i++)
 		if (streq(stored->replaced[i].name, name) && stored->replaced[i].revision > last) {
@@ -157,6 +156,10 @@ enum variable_change stored_judge(const struct stored_variables *stored,
 	const struct variable *before = counterpart(&stored->variables, given);
 	_cleanup_free_ char *digest = digest_of(given);
 
+	/* Deleting its line is a way to revoke a key. */
+	if (digest && before && before->is_dropped && !variable_differs(before, given) &&
+	    given->kind != VARIABLE_FILE && variable_is_credential(given->name, given->value))
+		return VARIABLE_RETURNS;
 	if (!digest || (before && !variable_differs(before, given)))
 		return VARIABLE_SAME;
 	if (find_replaced(stored, given->name, digest) &&
@@ -345,6 +348,8 @@ struct stored_variables *stored_rolled_back(const struct stored_variables *store
 		    returns(stored, old, earlier, revision))
 			replace(next, nullptr, variable_add(&next->variables, old), revision);
 	}
+	selection_free(next->selection);
+	next->selection = codec_copy(&selection_schema, target->selection);
 	if (earlier != EARLIER_UNDONE)
 		return next;
 	next->applied = target->applied;

@@ -16,6 +16,8 @@
 
 /* Whether both values are known, and a deploy has to treat them as different. */
 bool variable_differs(const struct variable *a, const struct variable *b);
+/* Whether the name or the value, which may be NULL, looks like that of a password or a key. */
+bool variable_is_credential(const char *name, const char *value);
 /* Whether the variable is part of a release, so that its earlier values return freely. */
 bool stored_is_release(const struct stored_variables *stored, const char *name, bool is_readable,
 		       int64_t revision);
@@ -110,7 +112,9 @@ void namespace_variables_clear(struct namespace_variables *variables);
 struct newest {
 	const struct stored_variables *stored; /* of the committed revision */
 	int64_t revision;
-	char **names; /* of what the functions have found */
+	const struct own_values *own;
+	char **names;	       /* of what the functions have found */
+	bool changes_settings; /* more than the versions of secrets has changed */
 };
 /* Returns the text of an earlier revision with the newest values, or NULL if it has them. The uses
  * of the place are adapted. `committed` is its text today if the revision has no record of its

@@ -142,11 +142,12 @@ static void warn_if_unused(const struct variable_target *target,
 {
 	if (!file && !variable_named(&stored->variables, target->name) &&
 	    !strv_contains(stored->env_files, VARIABLE_MAIN_FILE))
-		terminal_line(stderr,
-			      "note: no service uses variable %s yet; write ${%s} in the Compose "
-			      "file%s",
-			      target->name, target->name,
-			      stored->env_files ? ", or name its env file with --in" : "");
+		terminal_line(
+			stderr,
+			"note: variable %s is new, and has an effect only where the Compose file "
+			"has ${%s}%s",
+			target->name, target->name,
+			stored->env_files ? "; for a line of an env file, add --in" : "");
 }
 
 int variable_change(struct variable_target *target, const char *file, const char *value)

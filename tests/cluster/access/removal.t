@@ -195,7 +195,7 @@ prints 'this cluster has no complete one'
 should ployzctl offsite ls --from "$work/pasted"
 case_result 'a repository that is created again has none of the earlier backups'
 
-should ctl rollback shop
+should ctl rollback shop --accept-variables
 is_healthy
 prints 'in use: shop/pw$'
 fails 'still a member' ctl machine rm m3 --wiped

@@ -217,6 +217,10 @@ static void selection(void)
 	refuses("deploy", EXIT_USAGE, "this checkout lacks one of them");
 	should("deploy -f compose.yaml --profile=");
 	has_services("web");
+	write_file("prod.yaml", "services: {backup: {image: tool}}\n");
+	should("rollback shop");
+	should("deploy");
+	has_services("web db backup");
 	cluster_end();
 }
 
@@ -404,7 +408,52 @@ static void rollback_to_removed_service(void)
 	cluster_end();
 }
 
+static void literal_password(void)
+{
+	begin("name: shop\nservices: {web: {image: a, environment: {DB_PASSWORD: leaked, B: "
+	      "'${KEY}'}},\n"
+	      "  db: {image: a, environment: {PASSWORD: '${PW:-default}'}}}\n");
+	write_file("compose.yaml",
+		   "name: shop\nservices: {web: {image: b, environment: {DB_PASSWORD: '${PW}', B: "
+		   "'${KEY}'}},\n"
+		   "  db: {image: a, environment: {PASSWORD: '${PW:-default}'}}}\n");
+	as_laptop(DOTENV("key-1") "PW=fresh\n");
+	should("deploy");
+	should("rollback shop");
+	prints("keep their newest values: DB_PASSWORD, PASSWORD;");
+	runs_image("a");
+	runs_with("shop", "db PASSWORD=fresh\nweb B=key-1\nweb DB_PASSWORD=fresh\n");
+	cluster_end();
+}
+
+static void deleted_line(void)
+{
+	begin(SHOP("1"));
+	write_file("app.env", "LINE=line-1\nADMIN_TOKEN=leaked\nDEBUG=1\n");
+	should("deploy");
+	write_file("app.env", "LINE=line-1\n");
+	write_file("token.txt", "token-2");
+	should("deploy");
+	write_file("app.env", "LINE=line-1\nADMIN_TOKEN=leaked\nDEBUG=1\n");
+	write_file("token.txt", "token-1\n");
+	refuses("deploy", EXIT_FAILED, ": ADMIN_TOKEN, secret compose-secret-token would return");
+	should("branch shop pr --yes");
+	refuses("deploy --namespace pr", EXIT_FAILED, "secret compose-secret-token would return");
+	cluster_end();
+}
+
 /* --- branches */
+
+static void own_image(void)
+{
+	begin(SHOP("${TAG}"));
+	should("branch shop pr --yes");
+	set_secret("pr/TAG", "2");
+	should("deploy --namespace pr");
+	as_checkout();
+	should("deploy --namespace pr");
+	cluster_end();
+}
 
 static void preview(void)
 {
@@ -517,6 +566,9 @@ int main(void)
 	rollback_of_values();
 	deploy_undoes_itself();
 	rollback_to_removed_service();
+	literal_password();
+	deleted_line();
+	own_image();
 	preview();
 	after_upgrade();
 	first_deploy_fails();

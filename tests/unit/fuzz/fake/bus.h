@@ -231,6 +231,11 @@ char *bus_inbox(struct bus *bus)
 	return xasprintf("%s.x%llu", bus->inbox, (unsigned long long)bus->next_request++);
 }
 
+char *bus_stream_inbox(struct bus *bus, _unused_ const char *stream)
+{
+	return bus_inbox(bus);
+}
+
 const char *bus_header(const struct bus_message *message, const char *key)
 {
 	const struct fake_headers *headers = message->native;
