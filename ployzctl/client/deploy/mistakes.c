@@ -70,7 +70,7 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, 
 			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
 			next_step_new("%sto run both, give this project its own `name`, or "
 				      "use --namespace; if you deploy anyway, `ployzctl "
-				      "rollback %s --to %lld` brings them back",
+				      "rollback %s --to %lld --accept-variables` brings them back",
 				      same ?: "", plan->ns, (long long)plan->revision),
 			"this project has no `name`, and %s namespace %s, which may be another "
 			"project's%s",

@@ -96,7 +96,7 @@ exits 6 'the second project is refused on a terminal'
 like "$out" 'removes every service of namespace docker' 'with the reason'
 run on m1 deploy -f "$wiki" --yes </dev/null
 exits 6 'and in a script with --yes'
-like "$err" '`ployzctl rollback docker --to 1`.*--accept-hidden-data' 'which gets the option and the way back'
+like "$err" '`ployzctl rollback docker --to 1 --accept-variables`.*--accept-hidden-data' 'which gets the option and the way back'
 is "$(state)" "$before" 'no secret and no revision is stored'
 unlike "$(on m1 plan -f "$wiki" --namespace docker)" 'no `name`' '--namespace is a choice'
 sed '1i name: docker' "$wiki" >"$wiki.named"
@@ -113,7 +113,7 @@ exits 1 'but not a copy of the first one'
 
 run on m1 --json deploy -f "$wiki" --accept-hidden-data </dev/null
 exits 0 'that option deploys it'
-ok 'the way back works without a question' replies n 'rollback docker --to 1'
+ok 'the way back works without a question' replies n 'rollback docker --to 1 --accept-variables'
 like "$(on m1 ps docker)" ' shop .* ready' 'the first project runs again'
-ok 'the option needs no answer on a terminal' replies n "deploy -f $wiki --accept-hidden-data"
+ok 'the option needs no answer on a terminal' replies n "deploy -f $wiki --accept-hidden-data --accept-variables"
 done_testing
