@@ -110,9 +110,9 @@ void bus_scatter_until(_unused_ struct bus *bus, enum subject_id subject, char *
 {
 	_cleanup_free_ char *names = strv_join(machines, " ");
 	_cleanup_free_ char *images =
-		strv_join(((const struct probe_request *)object)->images, " ");
+		strv_join(subject == SUBJECT_PROBE ? ((const struct probe_request *)object)->images : nullptr, " ");
 	struct bus_request *sent = pending_add(
-		xstrdup(subject == SUBJECT_PROBE ? "probes" : "another subject"),
+		xstrdup(subject == SUBJECT_PROBE ? "probes" : "copies"),
 		xasprintf("%s %llu ms [%s]", names, timeout_usec / MS, images), userdata);
 
 	sent->gather = fn;
@@ -401,9 +401,9 @@ static void pass(uint64_t usec)
 	fake_now = until;
 }
 
-/* Also `rewind [restored]` (the sequences begin again), `probe`, `wait MS`, `pending`, `details`,
- * `status` and `log`. The loop's deferred work follows each command unless the command begins with
- * `!`. */
+/* Also `rewind [restored]` (the sequences begin again), `probe`, `copies` (no machine has any),
+ * `wait MS`, `pending`, `details`, `status` and `log`. The loop's deferred work follows each
+ * command unless the command begins with `!`. */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " !");
@@ -419,6 +419,10 @@ static void command(const char *text, struct strbuf *said)
 		answer_list(words[1]);
 	} else if (streq(verb, "probed")) {
 		answer_probe(words[1], words[1] ? words[2] : NULL);
+	} else if (streq(verb, "copies")) {
+		const struct bus_request sent = pending_take("copies");
+
+		sent.gather(nullptr, nullptr, nullptr, sent.userdata);
 	} else if (streq(verb, "rewind")) {
 		sequence = 0;
 		stored_usec += words[1] != NULL;
@@ -556,7 +560,7 @@ static const struct {
 	/* manifests */
 	{ "committed manifests are read",
 	  "plan; " M1 "head new 0 6; head old 1 0; head shop 1 7; head blog 1 8; live; details; "
-	  "agentd; release 8 blog; pending; release 7 shop",
+	  "agentd; release 8 blog; pending; release 7 shop; copies",
 	  "pending: 7 (PLOYZ_MANIFESTS 3000 ms) 8 (PLOYZ_MANIFESTS 3000 ms) agentd (m1 2000 ms "
 	  "[web:1]); pending: 7; plan of entry 4, commit 4, start web.0 on m1, warning: the "
 	  "committed manifest of namespace new is not in the store: the memory and CPU requests of "
@@ -599,7 +603,7 @@ static const struct {
 	  BLOG "release 8 blog; rewind restored; " BLOG "release 8 fails",
 	  STARTS "; plan TIMEOUT: no answer" },
 	{ "and the planned namespace's manifest",
-	  SHOP "release 7 shop; rewind; " SHOP "release 7 fails",
+	  SHOP "release 7 shop; copies; rewind; " SHOP "release 7 fails",
 	  "plan of entry 2, commit 2, start web.0 on m1; plan TIMEOUT: no answer" },
 	{ "an entry that the store no longer has does not apply",
 	  "plan; " M1 "policy 1; live; agentd; rewind; plan-two; " M1 "live; agentd",

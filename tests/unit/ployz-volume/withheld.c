@@ -175,7 +175,8 @@ static void test_import(void)
 		bool done = false;
 
 		begin(rows[i].fault);
-		done = run(tar_import, nullptr, bytes, make_archive(bytes, rows[i].compressed));
+		done = run(tar_import, &(struct volume_job){}, bytes,
+			   make_archive(bytes, rows[i].compressed));
 		ok(done == (rows[i].fault == NO_FAULT) && (!done || access("file", F_OK) == 0) &&
 			   access("../outside", F_OK) < 0,
 		   "%s", rows[i].name);
