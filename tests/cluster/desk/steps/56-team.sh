@@ -30,13 +30,16 @@ succeeds() { # succeeds NAME COMMAND…
 	is $? 0 "$succeeds_name" || diag "$(cat "$work/shipped")"
 }
 
+values_of() { # values_of REPLICA
+	on "$observer" exec "$1" -- python -c 'from os import environ as e; print(e["API_KEY"], e["DATABASE_PASSWORD"])' </dev/null 2>&1
+}
+
 # team_check NS SERVICES: the services, and the values of each replica of the application.
 team_check() {
 	is "$(on "$observer" --json ps "$1" | jq -r 'select(.committed) | .service' | sort -u | xargs)" "$2" '  with all its services'
 	for service in $2; do
 		[ "$service" = db ] || [ "$service" = redis ] ||
-			is "$(on "$observer" exec "$1/$service/0" -- printenv API_KEY DATABASE_PASSWORD </dev/null | xargs)" \
-				"second-key $new_password" "  $service has the new key and the new password"
+			is "$(values_of "$1/$service/0")" "second-key $new_password" "  $service has the new key and the new password"
 	done
 }
 
