@@ -264,7 +264,7 @@ static void print_list(const struct ployzctl *ctl, const struct secrets *list, b
 		 * record of uses. */
 		if (!label || streq(label, SECRET_USES) || !secrets[i]->n_versions)
 			continue;
-		if (ctl->options.json && (rows->count || !streq(label, SECRET_VARIABLES)))
+		if (ctl->options.json)
 			print_json(secrets[i], rows);
 		else if (!streq(label, SECRET_VARIABLES))
 			add_row(&table, secrets[i], label);

@@ -9,7 +9,8 @@ for namespace in shop vault; do
 done
 is "$(containers shop) $(containers vault)" "$shop_before $vault_before" 'an unchanged manifest replaces no instance'
 
-ok 'a rollback to a revision of the release works' ctl m1 --context /root/clerk.conf rollback shop --to 1 --yes
+ok 'a rollback to a revision of the release works' ctl m1 --context /root/clerk.conf rollback shop --to 1 --yes \
+	--accept-variables
 ok 'that revision is served' within 30 serves shop /env/SAY first
 ok 'its instances have the version of the secret that it had' serves shop /file/run/token first-token
 

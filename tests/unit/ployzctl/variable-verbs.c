@@ -286,6 +286,10 @@ static void by_hand(void)
 	gets_value("shop", "web KEY=key-2\nweb LINE=line-2\nweb OTHER=\nweb URL=pg://u:key-2@db\n");
 	should("secret ls shop");
 	omits("next deploy");
+	should("--json secret ls");
+	prints("\"name\":\"" SECRET_VARIABLES "\"");
+	should("--json secret ls shop");
+	prints("\"variables\":[{\"name\":\"KEY\"");
 	as_checkout();
 	write_file("value", "new");
 	should("secret set shop/NEW -f value --in app.env");
