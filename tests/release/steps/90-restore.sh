@@ -25,6 +25,6 @@ cp -r "$work/views/before" "$work/views/saved"
 perl -MJSON::PP -i -ple '$_ = decode_json($_); delete $_->{readiness}; $_ = encode_json($_)' \
 	"$work/views/saved/ns ls.out" "$work/views/saved/ns show.out"
 views_keep_values saved restored 'the restored values'
-ok_or_bail 'a rollback to a revision in the backup works' ctl m4 rollback shop --to 1 --yes
+ok_or_bail 'a rollback to a revision in the backup works' ctl m4 rollback shop --to 1 --yes --accept-variables
 ok 'the restored revision is served' within 30 serves shop /env/SAY first
 ok 'its instances have the secret from the backup' serves shop /env/TOKEN first-token
