@@ -104,7 +104,7 @@ void newest_find(struct newest *newest, struct values *values, bool replaces)
 			find_text(newest, values, *place, replaces);
 		else if (secret)
 			version = find_version(newest, values, place->setting);
-		else if (streq(place->kind, "env") &&
+		else if (place->setting && streq(place->kind, "env") &&
 			 !own_get(newest->own, place->service->name, place->setting->key))
 			find_literal(newest, values, place, replaces);
 		if (version && newest_replaces(newest, values->manifest, secret, version) &&

@@ -1,10 +1,10 @@
 /* The variables of a namespace, which the secret SECRET_VARIABLES has by name.
  *
  * A deploy or a rollback first stores a version with the marks of its manifest. Of those whose
- * deploy has not failed, the newest with the marks of the committed manifest is in force.
- * So the values change with the commit, also if
- * the client has gone, and a failed deploy changes none. If no version has these marks, as after a
- * deploy of an older ployzctl, the values are recovered from the revision.
+ * deploy has not failed, the newest with the marks of the committed manifest is in force. So the
+ * values change with the commit, also if the client has gone, and a failed deploy changes none. If
+ * no version has these marks, as after a deploy of an older ployzctl, the values are recovered from
+ * the revision.
  *
  * The int functions return 0, or an exit code after printing an error. */
 #ifndef PLOYZ_PLOYZCTL_STORED_H
