@@ -5,7 +5,9 @@
 /* A variable with so many changes in so many revisions is part of a release. */
 constexpr size_t FREQUENT_CHANGES = 3;
 constexpr int64_t RECENT_REVISIONS = 4;
+/* Each deploy stores these again, in an entry with 16 versions. */
 constexpr size_t REPLACED_MAX = 200;
+constexpr size_t REPLACED_OF_ONE_MAX = 32;
 
 static char *digest_of(const struct variable *variable)
 {
@@ -91,7 +93,8 @@ static void drop_replaced(struct stored_variables *stored, struct replaced_value
 		(size_t)(stored->replaced + --stored->n_replaced - item) * sizeof(*item));
 }
 
-/* Returns the oldest value of the variable that has the most, so that none displaces the others. */
+/* Returns the oldest value of the variable that has the most, so that none displaces the others, or
+ * NULL if there is room for all. */
 static struct replaced_value *find_dispensable(const struct stored_variables *stored)
 {
 	struct replaced_value *found = stored->replaced;
@@ -106,18 +109,21 @@ static struct replaced_value *find_dispensable(const struct stored_variables *st
 			found = &stored->replaced[i];
 		most = MAX2(most, count);
 	}
-	return found;
+	return most > REPLACED_OF_ONE_MAX || stored->n_replaced > REPLACED_MAX ? found : nullptr;
 }
 
 void stored_add_replaced(struct stored_variables *stored, const char *name, const char *digest,
 			 int64_t revision)
 {
+	struct replaced_value *dispensable = nullptr;
+
 	if (!digest || find_replaced(stored, name, digest))
 		return;
 	*array_add(stored->replaced, stored->n_replaced) =
 		(struct replaced_value){ xstrdup(name), xstrdup(digest), revision };
-	if (stored->n_replaced > REPLACED_MAX)
-		drop_replaced(stored, find_dispensable(stored));
+	dispensable = find_dispensable(stored);
+	if (dispensable)
+		drop_replaced(stored, dispensable);
 }
 
 /* Records that `now` takes the place of `before`. Either may be NULL. */

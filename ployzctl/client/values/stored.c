@@ -72,7 +72,9 @@ static void take_newest(struct stored_variables *stored, const struct stored_var
 			codec_copy_into(&variable_edit_schema,
 					array_add(stored->edits, stored->n_edits),
 					&newest->edits[i]);
-	for (size_t i = 0; stored->variables.count && i < newest->n_replaced; i++)
+	for (size_t i = 0; stored->version != newest->version && stored->variables.count &&
+			   i < newest->n_replaced;
+	     i++)
 		stored_add_replaced(stored, newest->replaced[i].name, newest->replaced[i].digest,
 				    newest->replaced[i].revision);
 }

@@ -63,6 +63,7 @@ deploys 'a changed variable replaces its service' '1 to replace'
 ployzctl diff blog 1 2 >>"$work/printed"
 ok 'a rollback follows' ployzctl rollback blog --accept-variables
 like "$(web 'busybox env')" '^PASSWORD=hunter2$' 'with the earlier value'
+echo PASSWORD=hunter2 >.env
 for page in two one; do
 	echo $page >web/page
 	deploys "build $page is deployed" '1 to replace'

@@ -15,9 +15,10 @@ lab_store=
 via=m${MACHINES:=2}
 lab_start "$MACHINES" --engine fake
 # A compaction keeps 15 manifests, which must stay below 80 %. The limit therefore holds about 20 of the project's.
-# As with the real limits, one entry fits above that mark; a secret is sealed for each machine.
+# As with the real limits, one entry fits above that mark; a secret is sealed for each machine, and the largest has
+# 16 versions of the variables.
 # So do the facts of one deploy, even if the instance starts so slowly that each of its states gets its own entry.
-limits="INTENT:160 MANIFESTS:980 SECRETS:$((48 * MACHINES)) FACTS:64" # KiB
+limits="INTENT:160 MANIFESTS:980 SECRETS:$((160 * MACHINES)) FACTS:64" # KiB
 padding=x$(printf %012000d 0)
 quick='running: 1ms, interval: 100ms' # without a probe, an instance is ready after 2 s
 why=$(printf %01000d 0)
@@ -141,7 +142,7 @@ for n in $(seq 20); do
 done
 ok 'a full stream makes room for a secret' says 'secret shop/.*store compacted .*PLOYZ_SECRETS'
 limit SECRETS 4096
-must_and_log on m1 ns policy shop secrets=100K
+must_and_log on m1 ns policy shop secrets=400K
 for n in $(seq 12); do
 	project "$n"
 done

@@ -327,7 +327,7 @@ static void frequent_changes_displace_no_key(void)
 
 		stored_add_replaced(stored, "STAMP", digest, i);
 	}
-	ok(stored->n_replaced < changes && stored_has_replaced(stored, "KEY", nullptr) &&
+	ok(stored->n_replaced == 33 && stored_has_replaced(stored, "KEY", nullptr) &&
 		   stored_has_replaced(stored, "STAMP", "999") &&
 		   !stored_has_replaced(stored, "STAMP", "0"),
 	   "a variable that changes often displaces only its own oldest values");
