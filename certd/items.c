@@ -108,6 +108,18 @@ static bool update_temporaries(struct supplier *supplier, int64_t now)
 	return made == TEMPORARIES_AT_ONCE;
 }
 
+/* The result is the same on every machine, and does not depend on the passwords. An entry gets a
+ * new random `key` whenever it is sealed, also for other passwords under a former name and version.
+ */
+static char *cookie_key(const struct vault *vault, const struct tls_entry *entry)
+{
+	const char *gateway_key = map_get(&vault->keys, entry->public_key);
+	_cleanup_(secret_text_freep) char *seed =
+		xasprintf("%s cookie %s", gateway_key, entry->key);
+
+	return hash_hex(seed, strlen(seed));
+}
+
 /* The salt is the same after a restart, and another on each machine. */
 static void update_passwords(struct supplier *supplier, const struct vault *vault, const char *ns,
 			     const char *name)
@@ -118,12 +130,14 @@ static void update_passwords(struct supplier *supplier, const struct vault *vaul
 	_cleanup_(secret_text_freep) char *seed = NULL;
 	_cleanup_(supply_item_freep) struct supply_item *item = NULL;
 
-	if (!own || (old && streq(old->source, own->entry->key)) || !vault_open(vault, own, &value))
+	if (!own || (old && old->cookie_key && streq(old->source, own->entry->key)) ||
+	    !vault_open(vault, own, &value))
 		return;
 	item = item_new(name, ns, own->entry->key);
 	seed = xasprintf("%s %s", supplier->private_key, name);
 	item->salt = hash_hex(seed, strlen(seed));
 	item->salt[SALT_LENGTH] = '\0';
+	item->cookie_key = cookie_key(vault, own->entry);
 	if (passwords_read(value.text, value.size, item->salt, &item->digests, NULL) == 0)
 		supply_put(supplier, steal(item));
 }

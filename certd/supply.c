@@ -17,6 +17,7 @@ static void item_free(void *value)
 	if (item) {
 		secret_text_free(steal(item->pem));
 		secret_text_free(steal(item->temporary));
+		secret_text_free(steal(item->cookie_key));
 	}
 	supply_item_free(item);
 }

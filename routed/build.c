@@ -128,6 +128,7 @@ static const char *backend_for(struct build *build, const struct head *head,
 	backend->passthrough = passes;
 	backend->sticky = options->sticky;
 	backend->compress = options->compress;
+	backend->branch_auth = route->kind == KIND_HTTP && head->lineage && head->lineage->auth;
 	add_servers(build, head, service, port, backend);
 	return backend->owner;
 }

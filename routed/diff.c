@@ -284,7 +284,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		if (!name || (backend->passthrough && !actual_has_backend(actual, HAS_PASSTHROUGH)))
 			continue;
 		if (!actual_has_backend(actual, name)) {
-			diff->reload_first |= backend->sticky || backend->compress;
+			diff->reload_first |= table_backend_pool(backend) != 0;
 			reload(diff,
 			       backend->kind == KIND_TCP
 				       ? xasprintf("port %lld is new", (long long)backend->listen)

@@ -188,12 +188,28 @@ void rules_render_visitor(struct strbuf *out, const struct render *render);
 
 /* --- rules-options.c: the first needs txn.host, and the others txn.options */
 
+/* Follows a header Authorization, and matches a password of the route; a format for the map. */
+#define PASSWORD_MATCH \
+	"word(2,' '),concat(,txn.salt),sha2(256),hex,lower,concat(@auth),map_str(%s) -m found"
+#define ASK_PASSWORD                                                 \
+	"return status 401 content-type text/plain "                 \
+	"string \"this route needs a user name and a password\\n\" " \
+	"hdr www-authenticate 'Basic realm=\"%[var(txn.host)]\", charset=\"UTF-8\"'"
+
 void rules_render_challenge(struct strbuf *out, const struct render *render);
 void rules_render_options(struct strbuf *out, const struct render *render);
-/* The redirect that keeps the path; it follows `strip`. */
-void rules_render_moved(struct strbuf *out);
+/* The redirect that keeps the path, and a branch's password. They follow `strip`, and no request
+ * rule of the frontend may follow them. */
+void rules_render_last(struct strbuf *out, const struct render *render);
 /* The rules of a pool; they precede those of rules_render_service(). */
 void rules_render_pool(struct strbuf *out, const struct render *render, unsigned pool);
+
+/* --- rules-branch.c */
+
+/* The rules of the frontend. They need txn.host and txn.salt. */
+void rules_render_branch(struct strbuf *out, const struct render *render);
+/* The rules of a pool with POOL_BRANCH, which set the cookie. */
+void rules_render_branch_pool(struct strbuf *out);
 
 /* --- rules-fallback.c: each appends nothing without a fallback */
 

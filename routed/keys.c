@@ -75,7 +75,8 @@ static bool is_usable(const struct supply_item *item)
 	for (char **digest = item->digests; digest && *digest; digest++)
 		if (!is_token(*digest))
 			return false;
-	return is_token(item->thumbprint) && is_token(item->salt) && !item->pem == !item->serial &&
+	return is_token(item->thumbprint) && is_token(item->salt) && is_token(item->cookie_key) &&
+	       !item->pem == !item->serial &&
 	       (!pem || (hostname_valid(item->name) && *pem == '-' && !strstr(pem, "\n\n") &&
 			 !strchr(pem, '\r')));
 }

@@ -56,15 +56,25 @@ static char *add_networks(struct table *table, char *const *networks)
 	return id;
 }
 
+static bool has_branch_password(const struct table *table, const struct table_route *route)
+{
+	return streq(route->options.auth->secret, SECRET_BRANCH_AUTH) &&
+	       table_backend(table, route->owner)->branch_auth;
+}
+
 /* Returns the salt (borrowed), or NULL if certd has not supplied the passwords. */
 static const char *add_passwords(struct table *table, const struct table_route *route,
-				 const struct offers *offers)
+				 const struct offers *offers, struct strbuf *flags)
 {
 	_cleanup_free_ char *name = tls_secret_name(route->ns, route->options.auth);
 	const struct supply_item *item = map_get(&offers->items, name);
 
 	for (char **digest = item ? item->digests : NULL; digest && *digest; digest++)
 		add_entry(table, xasprintf("%s@auth", *digest), "1");
+	if (item && item->salt && item->cookie_key && has_branch_password(table, route)) {
+		add_entry(table, xasprintf("%s" KEY_COOKIE, item->salt), item->cookie_key);
+		strbuf_puts(flags, FLAG_COOKIE);
+	}
 	return item ? item->salt : NULL;
 }
 
@@ -153,7 +163,7 @@ static void add_tls(struct table *table, struct table_route *route, const struct
 static void apply(struct table *table, struct table_route *route, const struct offers *offers)
 {
 	const struct route_options *options = &route->options;
-	const char *salt = options->auth ? add_passwords(table, route, offers) : NULL;
+	const char *salt = nullptr;
 	_cleanup_free_ char *list = options->allow ? add_networks(table, options->allow) : NULL;
 	_cleanup_free_ char *text = NULL, *encoded = NULL;
 	struct strbuf out = STRBUF_INIT;
@@ -161,6 +171,8 @@ static void apply(struct table *table, struct table_route *route, const struct o
 	strbuf_puts(&out, ":");
 	if (options->tls.mode)
 		add_tls(table, route, offers, &out);
+	if (options->auth)
+		salt = add_passwords(table, route, offers, &out);
 	if (options->auth && !salt) {
 		strbuf_puts(&out, FLAG_UNAVAILABLE);
 		route->lacks = route->lacks ?: xstrdup(LACK_PASSWORDS);

@@ -455,7 +455,7 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 	}
 }
 
-/* A pool for `sticky` or `compress` is declared only if a route needs it. `used` has the backend of
+/* A pool other than the plain one is declared only if a route needs it. `used` has the backend of
  * each slot. HAProxy does not accept `use-server` among defaults. */
 static void render_option_pool(struct strbuf *out, const struct render *render, unsigned pool,
 			       const struct table_backend *const *used, int64_t size)
@@ -515,7 +515,7 @@ char *render_settings(const struct table *table, const struct render *render)
 	render_global(&text, render);
 	render_defaults(&text, render);
 	render_gateway(&text, &empty, render);
-	rules_render_pool(&text, render, POOL_STICKY | POOL_COMPRESS);
+	rules_render_pool(&text, render, POOLS - 1);
 	strbuf_printf(&text, "%s %s %lld", render->address, render->ipv6 ? render->ipv6 : "",
 		      (long long)render->pool);
 	hash = hash_hex(text.text, text.size);

@@ -20,6 +20,9 @@
 #define HAS(flag) "{ " FLAGS " -m sub " flag " }"
 #define IS_INSECURE HAS(FLAG_SECURE) " !secure !" IS_CHALLENGE
 
+#define REDIRECT "redirect location " TEXT " code 308"
+#define MOVE "redirect location " TEXT "%[pathq] code 308"
+
 static void rule_if(struct strbuf *out, const char *condition, const char *action)
 {
 	strbuf_printf(out, RULE "%s if %s\n", action, condition);
@@ -88,21 +91,18 @@ static void allow_networks(struct strbuf *out, const struct render *render)
 		"string \"this route does not accept requests from your address\\n\"");
 }
 
+/* rules_render_last() checks the password of a branch. */
 static void require_password(struct strbuf *out, const struct render *render)
 {
 	_cleanup_free_ char *wrong =
-		xasprintf("%s !{ req.fhdr(authorization),word(2,' '),concat(,txn.salt),sha2(256),"
-			  "hex,lower,concat(@auth),map_str(%s) -m found }",
-			  IS_SET(SALT), render->map);
+		xasprintf("%s !{ req.fhdr(authorization)," PASSWORD_MATCH " } !%s", IS_SET(SALT),
+			  render->map, HAS(FLAG_COOKIE));
 
 	rule_if(out, HAS(FLAG_UNAVAILABLE),
 		"return status 503 " PLAIN "string "
 		"\"this route needs a password, and the gateway cannot check it safely yet\\n\"");
 	rule_if(out, IS_SET(SALT), "set-var(txn.salt) " SALT);
-	rule_if(out, wrong,
-		"return status 401 " PLAIN
-		"string \"this route needs a user name and a password\\n\" "
-		"hdr www-authenticate 'Basic realm=\"%[var(txn.host)]\", charset=\"UTF-8\"'");
+	rule_if(out, wrong, ASK_PASSWORD);
 }
 
 void rules_render_options(struct strbuf *out, const struct render *render)
@@ -124,13 +124,19 @@ void rules_render_options(struct strbuf *out, const struct render *render)
 		"<h1>This site is under maintenance</h1><p>" TEXT "</p>\\n\" "
 		"hdr retry-after 60 hdr cache-control no-store");
 	require_password(out, render);
-	rule_if(out, HAS(FLAG_REDIRECT), "redirect location " TEXT " code 308");
+	rule_if(out, HAS(FLAG_REDIRECT) " !" HAS(FLAG_COOKIE), REDIRECT);
 	rule_if(out, IS_SET(TIMEOUT), "set-var(txn.timeout) " TIMEOUT);
 }
 
-void rules_render_moved(struct strbuf *out)
+/* The first two rules end all requests but those for a branch with a password, so that no other
+ * host pays for its many rules. */
+void rules_render_last(struct strbuf *out, const struct render *render)
 {
-	rule_if(out, HAS(FLAG_MOVED), "redirect location " TEXT "%[pathq] code 308");
+	rule_if(out, "!" HAS(FLAG_MOVED " " FLAG_COOKIE), "allow");
+	rule_if(out, "!" HAS(FLAG_COOKIE), MOVE);
+	rules_render_branch(out, render);
+	rule_if(out, HAS(FLAG_REDIRECT), REDIRECT);
+	rule_if(out, HAS(FLAG_MOVED), MOVE);
 }
 
 #define UNLESS_KEPT " unless { srv_name,strcmp(txn.server) eq 0 }\n"
@@ -166,4 +172,6 @@ void rules_render_pool(struct strbuf *out, const struct render *render, unsigned
 			    "application/wasm image/svg+xml\n");
 	if (pool & POOL_STICKY)
 		keep_instance(out, render);
+	if (pool & POOL_BRANCH)
+		rules_render_branch_pool(out);
 }

@@ -227,7 +227,7 @@ void rules_render(struct strbuf *out, const struct render *render)
 	rule(out, "set-var(txn.options) var(txn.to),field(2,|),field(1,~)");
 	rules_render_options(out, render);
 	strip(out);
-	rules_render_moved(out);
+	rules_render_last(out, render);
 	strbuf_puts(out, "\tuse_backend " SUCCESSOR " if { stopping }\n");
 	rules_render_fallback_choice(out, render);
 	strbuf_puts(out, "\tuse_backend %[var(txn.to),field(1,|)]\n");

@@ -317,16 +317,16 @@ static void take_refusals(struct diff *diff, char *const *replies)
 {
 	for (size_t i = diff->first; i < diff->end; i++) {
 		const char *command = diff->commands[i], *reply = replies[i - diff->first];
+		const char *shown = strstr(command, "@auth") ? "a password" : command;
 		_cleanup_free_ char *why = NULL;
 
-		log_debug("haproxy: %s: %s", strstr(command, "@auth") ? "a password" : command,
-			  reply);
+		log_debug("haproxy: %s: %s", shown, reply);
 		if (succeeded(command, reply))
 			continue;
 		keep_servers(diff, command);
 		why = one_line(reply);
 		if (!diff->refused)
-			diff->refused = xasprintf("HAProxy rejected '%s': %.200s", command, why);
+			diff->refused = xasprintf("HAProxy rejected '%s': %.200s", shown, why);
 	}
 }
 

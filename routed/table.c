@@ -32,6 +32,7 @@ static const struct codec_field backend_fields[] = {
 	FIELD(struct table_backend, passthrough, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, sticky, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, compress, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_backend, branch_auth, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, slot, CODEC_INT, .min = 0, .max = SLOT_MAX),
 	FIELD(struct table_backend, listen, CODEC_INT, .min = 0, .max = 65535),
 	FIELD_LIST(struct table_backend, servers, n_servers, CODEC_LIST, &server_schema),
@@ -247,7 +248,8 @@ bool table_observe(struct table *table, const struct observation *observation)
 
 unsigned table_backend_pool(const struct table_backend *backend)
 {
-	return (backend->sticky ? POOL_STICKY : 0U) | (backend->compress ? POOL_COMPRESS : 0U);
+	return (backend->sticky ? POOL_STICKY : 0U) | (backend->compress ? POOL_COMPRESS : 0U) |
+	       (backend->branch_auth ? POOL_BRANCH : 0U);
 }
 
 char *table_backend_name(const struct table_backend *backend)

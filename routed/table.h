@@ -20,14 +20,17 @@
 /* Each tcp route has a second backend, whose servers get the PROXY protocol. */
 #define PROXY_SUFFIX ".proxy"
 /* The name of an HTTP backend is the letter of its pool and its slot. The pools are for plain,
- * sticky, compressed, and both sticky and compressed routes. */
-#define POOL_LETTERS "pkzy"
-enum { POOL_STICKY = 1, POOL_COMPRESS = 2, POOLS = 4 };
+ * sticky, compressed, and both sticky and compressed routes, and in capitals for the same in a
+ * branch with a password. */
+#define POOL_LETTERS "pkzyPKZY"
+enum { POOL_STICKY = 1, POOL_COMPRESS = 2, POOL_BRANCH = 4, POOLS = 8 };
 /* While the map has this key, the health path answers 503. */
 #define KEY_UNREADY "gateway@unready"
 /* These end the keys for a host with a route, and for the domain of a wildcard with one. */
 #define KEY_KNOWN "@known"
 #define KEY_WILDCARD "@wildcard"
+/* Follows a salt in the key whose value signs the cookies for those passwords. */
+#define KEY_COOKIE "@auth-cookie"
 
 /* --- view.c */
 
@@ -82,12 +85,13 @@ struct table_server {
 };
 struct table_backend {
 	/* <ns>/<service>/<port>; for tcp, followed by /<listening port>; for http, by a word for
-	 * each flag below. */
+	 * each flag below but `branch_auth`. */
 	char *owner;
 	int kind;
 	bool h2c, proxy_protocol; /* how its servers are addressed */
 	bool passthrough;	  /* http: it gets the TLS connections themselves */
 	bool sticky, compress;	  /* http: they select its pool */
+	bool branch_auth;	  /* http: of a branch with a password; it selects the pool too */
 	int64_t slot;		  /* http: backend number in the pool, from 1; 0 if unassigned */
 	int64_t listen;		  /* tcp */
 	struct table_server *servers;
@@ -251,6 +255,7 @@ const char *role_options(const struct table_backend *backend, enum server_role r
 #define FLAG_PASSED "X"	     /* the service ends TLS */
 #define FLAG_STRICT "G"	     /* see `strict` */
 #define FLAG_UNAVAILABLE "U" /* `auth` cannot be checked */
+#define FLAG_COOKIE "C"	     /* `auth` is a branch's password; see rules-branch.c */
 #define FLAG_PAUSED "P"
 #define FLAG_REDIRECT "R"     /* to the URL in the text */
 #define FLAG_MOVED "M"	      /* the same, with the request's path and query */

@@ -154,6 +154,7 @@ static const struct codec_field supply_item_fields[] = {
 	FIELD(struct supply_item, not_ecdsa, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct supply_item, salt, CODEC_STRING),
 	FIELD(struct supply_item, digests, CODEC_STRV),
+	FIELD(struct supply_item, cookie_key, CODEC_STRING),
 	FIELD(struct supply_item, temporary, CODEC_STRING),
 	FIELD_END,
 };

@@ -143,6 +143,8 @@ struct supply_item {
 	bool not_ecdsa;		   /* the key is of another type, such as RSA */
 	char *salt;
 	char **digests; /* for each user: SHA-256 of base64(USER:PASSWORD) and the salt, in hex */
+	/* Signs the cookies of a branch's visitors; 64 hex digits, the same on every machine. */
+	char *cookie_key;
 	/* Only without `pem`: a self-signed certificate and its key, with which a proxy can pass on
 	 * the CA's challenge over TLS. It has no `serial`, and does not affect `source`. */
 	char *temporary;

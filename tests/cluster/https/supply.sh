@@ -24,8 +24,10 @@ supply_certificate() { # supply_certificate HOST [FIELDS]
 		supply_item "{\"name\":\"$1\",\"serial\":\"${serial#*=}\",${2:+$2,}\"pem\":\"$(awk '{ printf "%s\\n", $0 }' "$work/$1.pem")\"}"
 }
 
-supply_passwords() { # supply_passwords NAME USER:PASSWORD
-	supply_item "{\"name\":\"$1\",\"salt\":\"salt\",\"digests\":[\"$(printf %ssalt "$(printf %s "$2" | base64)" | sha256sum | cut -c 1-64)\"]}"
+supply_passwords() { # supply_passwords NAME USER:PASSWORD [COOKIE-KEY]
+	salt=$(printf %s "$1" | tr / _)
+	digest=$(printf %s%s "$(printf %s "$2" | base64)" "$salt" | sha256sum | cut -c 1-64)
+	supply_item "{\"name\":\"$1\",\"salt\":\"$salt\",${3:+\"cookie_key\":\"$3\",}\"digests\":[\"$digest\"]}"
 }
 
 serial_at() { # serial_at ADDRESS:PORT HOST

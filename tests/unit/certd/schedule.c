@@ -287,6 +287,52 @@ static void test_temporary(void)
 	ok(streq(item->pem, "pem") && !item->temporary, "and stays if the store loses it");
 }
 
+/* Returns the cookie key (borrowed) of a branch whose route has this version of its passwords. */
+static const char *supplied_key(struct supplier *supplier, const struct vault *vault,
+				int64_t version)
+{
+	struct setting auth = { .secret = (char *)SECRET_BRANCH_AUTH, .version = version };
+	struct head head = { .ns = (char *)"pr",
+			     .routes = &(struct head_route){ .options.auth = &auth },
+			     .n_routes = 1 };
+	_cleanup_free_ char *name = tls_secret_name(head.ns, &auth);
+	struct view_item item = { .object = &head };
+	struct view view = { .heads = MAP_INIT };
+
+	map_put(&view.heads, head.ns, &item);
+	items_update(supplier, &(struct schedule){ vault, false, ISSUED_S }, &view,
+		     &(struct map)MAP_INIT);
+	map_clear(&view.heads, nullptr);
+	return ((const struct supply_item *)map_get(&supplier->items, name))->cookie_key;
+}
+
+static void test_cookie_key(void)
+{
+	static const char name[] = "pr/" SECRET_BRANCH_AUTH "/1";
+	_cleanup_(vault_clear) struct vault vault = { .gateway = nullptr };
+	_cleanup_(supply_clear) struct supplier one = { .private_key = (char *)"one" };
+	_cleanup_(supply_clear) struct supplier other = { .private_key = (char *)"other" };
+	_cleanup_free_ char *first = nullptr;
+
+	add_gateway_key(&vault);
+	store(&vault, vault_edit(&vault, ENTRY_SECRET, name), "ann:sesame", nullptr);
+	first = xstrdup(supplied_key(&one, &vault, 1));
+	ok(first && streq(supplied_key(&other, &vault, 1), first),
+	   "all machines have the same cookie key");
+	free(steal(((struct supply_item *)map_get(&one.items, name))->cookie_key));
+	ok(streq(supplied_key(&one, &vault, 1), first),
+	   "an item that was saved without it gets it");
+
+	store(&vault, vault_edit(&vault, ENTRY_SECRET, "pr/" SECRET_BRANCH_AUTH "/2"), "ann:sesame",
+	      nullptr);
+	ok(!streq(supplied_key(&one, &vault, 2), first), "another version has another key");
+	store(&vault, vault_edit(&vault, ENTRY_SECRET, name), "bob:swordfish", nullptr);
+	ok(!streq(supplied_key(&one, &vault, 1), first),
+	   "so have other passwords under the same name and version");
+	store(&vault, vault_edit(&vault, ENTRY_SECRET, name), "ann:sesame", nullptr);
+	ok(!streq(supplied_key(&one, &vault, 1), first), "the passwords do not determine the key");
+}
+
 int main(void)
 {
 	test_issuers();
@@ -296,5 +342,6 @@ int main(void)
 	test_wrong_clock_local();
 	test_wrong_clock_acme();
 	test_temporary();
+	test_cookie_key();
 	return tap_done();
 }
