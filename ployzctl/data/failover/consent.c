@@ -54,14 +54,18 @@ bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 		       (int64_t)(shown_usec / 1000000);
 }
 
-char **consent_missing(const struct risk_loss *loss)
+char **consent_missing(const struct risk_loss *loss, char *const *branches, char ***down_branches)
 {
 	char **lines = NULL;
 
 	for (size_t i = 0; i < loss->n_services; i++) {
 		const struct risk_service *service = &loss->services[i];
 
-		if (service->reason || service->recovered > service->left)
+		if (!service->reason && service->recovered <= service->left)
+			continue;
+		if (strv_contains(branches, service->ns))
+			strv_push_unique(down_branches, xstrdup(service->ns));
+		else
 			strv_push(&lines,
 				  xasprintf("service %s/%s: %s", service->ns, service->service,
 					    service->reason ?: "its deploy has not committed"));
@@ -70,6 +74,10 @@ char **consent_missing(const struct risk_loss *loss)
 		const struct risk_volume *volume = &loss->volumes[i];
 		const char *reason = volume->refused ? volume->refused[0] : "it has no copy";
 
+		if (strv_contains(branches, volume->ns)) {
+			strv_push_unique(down_branches, xstrdup(volume->ns));
+			continue;
+		}
 		strv_push(&lines, xasprintf("volume %s/%s: %s", volume->ns, volume->volume,
 					    volume->to ? "its deploy has not committed" : reason));
 	}
@@ -85,13 +93,13 @@ const char *consent_question(const struct risk_loss *loss)
 	return "Fail over, and give up the later writes?";
 }
 
-bool consent_leaves_out(const struct risk_loss *loss)
+bool consent_leaves_out(const struct risk_loss *loss, char *const *branches)
 {
 	for (size_t i = 0; i < loss->n_services; i++)
-		if (loss->services[i].reason)
+		if (loss->services[i].reason && !strv_contains(branches, loss->services[i].ns))
 			return true;
 	for (size_t i = 0; i < loss->n_volumes; i++)
-		if (!loss->volumes[i].to)
+		if (!loss->volumes[i].to && !strv_contains(branches, loss->volumes[i].ns))
 			return true;
 	return false;
 }

@@ -30,6 +30,8 @@ static void failover_clear(struct failover_task *failover)
 	codec_clear(&risk_request_schema, &failover->request);
 	risk_free(failover->agreed);
 	risk_view_clear(&failover->view);
+	strv_free(failover->branches);
+	strv_free(failover->down_branches);
 	pairs_free(&failover->doubts);
 	source_clear(&failover->source);
 }
@@ -41,10 +43,11 @@ static bool is_stopped(const struct ployzctl *ctl)
 
 /* --- the plan */
 
-/* Waits for the open deploys of an earlier failover, which continue after their command is
- * interrupted. */
-static int await_earlier(struct ployzctl *ctl)
+/* Finds the branches. Waits for the open deploys of an earlier failover, which continue after their
+ * command is interrupted. */
+static int read_heads(struct failover_task *failover)
 {
+	struct ployzctl *ctl = failover->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 
@@ -54,7 +57,10 @@ static int await_earlier(struct ployzctl *ctl)
 		const struct head *head = snapshot->heads[i].head;
 		struct waiting waiting = { 0 };
 
-		if (head->open && operation_has(head->open->verb, TRAIT_LEAVES_LOST) &&
+		if (head->lineage)
+			strv_push(&failover->branches, xstrdup(head->ns));
+		if (!ctl->options.dry_run && head->open &&
+		    operation_has(head->open->verb, TRAIT_LEAVES_LOST) &&
 		    waiting_await(ctl, &waiting, head->ns) < 0)
 			return await_report(ctl, NULL);
 	}
@@ -207,10 +213,10 @@ static int conclude(struct failover_task *failover, int code)
 	if (unknown)
 		return unknown;
 	left = after ? after->losses : failover->agreed->losses;
-	missing = consent_missing(left);
+	missing = consent_missing(left, failover->branches, &failover->down_branches);
 	if (missing)
 		hint = "start the machine, or correct these causes and " NEXT_REPEAT;
-	unknown = pages_check(ctl, agreed->machines, !missing, &faults);
+	unknown = pages_check(ctl, agreed->machines, !missing, &faults, &failover->down_branches);
 	if (unknown)
 		return unknown;
 	for (char **fault = faults; fault && *fault; fault++) {
@@ -225,13 +231,15 @@ static int conclude(struct failover_task *failover, int code)
 		return missing && !code ? EXIT_FAILED : code;
 	}
 	print_next_steps(ctl, agreed);
+	result_print_branches(failover, stderr);
 	if (missing) {
 		session_refuse_details(FAILURE_FAILED, hint, missing,
 				       "cannot bring everything back from %s", names);
 		return code ?: EXIT_FAILED;
 	}
 	if (!code)
-		terminal_line(ctl->options.json ? stderr : stdout, "%s %s",
+		terminal_line(ctl->options.json ? stderr : stdout, "%s%s %s",
+			      failover->down_branches ? "apart from branches, " : "",
 			      agreed->n_deploys ? "all services are back from"
 						: "no service is left on",
 			      names);
@@ -250,7 +258,9 @@ static int execute(struct failover_task *failover)
 	for (size_t i = 0; i < loss->n_deploys && !is_stopped(ctl); i++) {
 		const int result = bring_back(failover, &loss->deploys[i]);
 
-		code = code ?: result;
+		if (!code &&
+		    (is_stopped(ctl) || !strv_contains(failover->branches, loss->deploys[i].ns)))
+			code = result;
 	}
 	if (!is_stopped(ctl))
 		return conclude(failover, code);
@@ -265,8 +275,8 @@ static int prepare(struct failover_task *failover, char *const *names)
 
 	if (!code)
 		code = machines_await_loss(ctl, names, &failover->request);
-	if (!code && !ctl->options.dry_run)
-		code = await_earlier(ctl);
+	if (!code)
+		code = read_heads(failover);
 	failover->request.absent = strv_copy(failover->request.machines);
 	return code ?: plan(failover, &failover->agreed);
 }
@@ -302,5 +312,5 @@ int verb_failover(struct ployzctl *ctl, const struct command *command)
 		return execute(&failover);
 	if (ctl->options.json)
 		print_json(loss);
-	return readable && !consent_leaves_out(loss) ? EXIT_DONE : EXIT_NO;
+	return readable && !consent_leaves_out(loss, failover.branches) ? EXIT_DONE : EXIT_NO;
 }

@@ -18,13 +18,13 @@ bool consent_covers(const struct risk_loss *agreed, const struct risk_loss *fres
 /* Whether a backup has the writes that `agreed` has shown for the volume. */
 bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 			   const struct restored_volume *volume);
-/* Returns a line for each service and mounted volume that the lost machines still have. The caller
- * owns the list. */
-char **consent_missing(const struct risk_loss *loss);
+/* Returns a line for each service and mounted volume that the lost machines still have. One of the
+ * `branches` is added to *down_branches instead. The caller owns the list. */
+char **consent_missing(const struct risk_loss *loss, char *const *branches, char ***down_branches);
 /* Returns the question, which is static. */
 const char *consent_question(const struct risk_loss *loss);
-/* Whether the plan lacks a service or a mounted volume. */
-bool consent_leaves_out(const struct risk_loss *loss);
+/* Whether the plan lacks a service or a mounted volume, apart from those of `branches`. */
+bool consent_leaves_out(const struct risk_loss *loss, char *const *branches);
 /* Adds a line for each migration that the head's failover has not completed. Returns whether there
  * is one. */
 bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines);
@@ -78,8 +78,10 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_re
 /* --- pages.c */
 
 /* Adds a line for each site and migration that does not work after a failover, also after that of
- * an earlier command. With `retries`, a failing page is requested again for some time. */
-int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults);
+ * an earlier command. With `retries`, a failing page is requested again for some time. A branch
+ * is added to *down_branches instead. */
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults,
+		char ***down_branches);
 
 /* --- deploy.c */
 
@@ -89,6 +91,7 @@ struct failover_task {
 	struct risk_request request;
 	struct risk *agreed;
 	struct risk_view view;
+	char **branches, **down_branches; /* these do not affect the exit code */
 	struct pairs doubts; /* in the short form: namespace → why it may still be down */
 	struct backup_source source;
 	enum { SOURCE_CLOSED, SOURCE_OPEN, SOURCE_FAILED } source_state;
@@ -101,6 +104,8 @@ bool failover_open_source(struct failover_task *failover);
 
 /* --- result.c */
 
+/* Names the branches that are not back. */
+void result_print_branches(const struct failover_task *failover, FILE *to);
 /* Ends the short form. `left` is what the lost machines still have, and `missing` has the lines of
  * consent_missing() and pages_check(), whose step is `hint`. `has_failed`: a deploy has printed an
  * error. */

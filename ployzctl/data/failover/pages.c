@@ -35,7 +35,8 @@ static void add_pages(struct ployzctl *ctl, const struct head *head,
 	}
 }
 
-int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults)
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults,
+		char ***down_branches)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
@@ -46,16 +47,20 @@ int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***f
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
 		_cleanup_(release_freep) struct release *release = NULL;
-		const bool migrated = !consent_add_unmigrated(head, lost, faults);
+		_cleanup_(strv_freep) char **of_branch = nullptr;
+		char ***lines = head->lineage ? &of_branch : faults;
+		const bool migrated = !consent_add_unmigrated(head, lost, lines);
 		int code = 0;
 
-		if (!consent_follows_failover(head))
-			continue;
-		code = filling_release(ctl, head, "request the pages", &release);
+		if (consent_follows_failover(head))
+			code = filling_release(ctl, head, "request the pages", &release);
 		if (code)
 			return code;
-		add_pages(ctl, head, release->manifest, lost, retries && migrated ? until_usec : 0,
-			  faults);
+		if (release)
+			add_pages(ctl, head, release->manifest, lost,
+				  retries && migrated ? until_usec : 0, lines);
+		if (of_branch)
+			strv_push_unique(down_branches, xstrdup(head->ns));
 	}
 	return 0;
 }

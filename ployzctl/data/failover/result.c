@@ -7,33 +7,25 @@
 struct result {
 	const struct failover_task *failover;
 	const struct risk_loss *agreed, *left;
-	char **down;	      /* the namespaces that have a line in `missing` */
-	char **down_branches; /* the same for branches */
-	char **faults;	      /* the lines in `missing` that are not about a branch */
-	char **serving;	      /* the other members */
-	char **misdirected;   /* the results of hosts_of_machine() */
+	char **down;	    /* the namespaces that have a line in `missing` */
+	char **serving;	    /* the other members */
+	char **misdirected; /* the results of hosts_of_machine() */
 };
 
 static void result_clear(struct result *result)
 {
 	strv_free(result->down);
-	strv_free(result->down_branches);
-	strv_free(result->faults);
 	strv_free(result->serving);
 	strv_free(result->misdirected);
 }
 
 /* Each line begins with `service NAMESPACE/` or `volume NAMESPACE/`. */
-static void sort_missing(struct result *result, char *const *missing)
+static void find_down(struct result *result, char *const *missing)
 {
 	for (; missing && *missing; missing++) {
 		const char *name = *missing + strcspn(*missing, " ") + 1;
-		char *ns = xstrndup(name, strcspn(name, "/"));
-		const bool is_branch = strv_contains(result->failover->view.branches, ns);
 
-		strv_push_unique(is_branch ? &result->down_branches : &result->down, ns);
-		if (!is_branch)
-			strv_push(&result->faults, xstrdup(*missing));
+		strv_push_unique(&result->down, xstrndup(name, strcspn(name, "/")));
 	}
 }
 
@@ -63,7 +55,7 @@ static void look_up_hosts(struct result *result)
 static bool is_back(const struct result *result, const char *ns)
 {
 	return consent_deploy(result->agreed, ns) && !strv_contains(result->down, ns) &&
-	       !strv_contains(result->down_branches, ns) &&
+	       !strv_contains(result->failover->down_branches, ns) &&
 	       !pairs_get(&result->failover->doubts, ns);
 }
 
@@ -144,14 +136,24 @@ static void print_lost(const struct result *result)
 		terminal_line(stdout, "%s had no copy, and began empty", phrase);
 }
 
-static void print_down(const struct result *result, const char *hint)
+void result_print_branches(const struct failover_task *failover, FILE *to)
+{
+	char *const *branches = failover->down_branches;
+	_cleanup_free_ char *machines = machines_phrase(failover->agreed->losses->machines);
+	_cleanup_free_ char *phrase = screen_phrase("branch", "branches", branches);
+
+	if (branches)
+		terminal_line(to, "%s %s down with %s", phrase, branches[1] ? "stay" : "stays",
+			      machines);
+}
+
+static void print_down(const struct result *result, char *const *missing, const char *hint)
 {
 	struct ployzctl *ctl = result->failover->ctl;
 	const struct pairs *doubts = &result->failover->doubts;
-	char *const *branches = result->down_branches;
+	char *const *branches = result->failover->down_branches;
 	_cleanup_free_ char *machines = machines_phrase(result->agreed->machines);
 	_cleanup_free_ char *down = screen_phrase("namespace", "namespaces", result->down);
-	_cleanup_free_ char *phrase = screen_phrase("branch", "branches", branches);
 
 	for (size_t i = 0; i < doubts->count; i++)
 		if (!strv_contains(result->down, doubts->items[i].key) &&
@@ -159,13 +161,11 @@ static void print_down(const struct result *result, const char *hint)
 			terminal_line(stdout, "namespace %s may still be down: %s",
 				      doubts->items[i].key, doubts->items[i].value);
 	if (result->down) {
-		session_refuse_details(FAILURE_FAILED, NULL, result->faults,
+		session_refuse_details(FAILURE_FAILED, NULL, missing,
 				       "cannot bring all of %s back from %s", down, machines);
 		screen_next(ctl, stderr, "%s", hint);
 	}
-	if (branches)
-		terminal_line(stdout, "%s %s down with %s", phrase, branches[1] ? "stay" : "stays",
-			      machines);
+	result_print_branches(result->failover, stdout);
 }
 
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
@@ -176,14 +176,15 @@ void result_print(const struct failover_task *failover, const struct risk_loss *
 							 .left = left };
 	struct ployzctl *ctl = failover->ctl;
 
-	sort_missing(&result, missing);
+	find_down(&result, missing);
 	if (result.agreed->n_deploys)
 		look_up_hosts(&result);
 	for (char **hosts = result.misdirected; hosts && *hosts; hosts++)
 		screen_next(ctl, stderr, "change the DNS records, because %s", *hosts);
-	print_back(&result, !missing && !failover->doubts.count && !has_failed);
+	print_back(&result,
+		   !missing && !failover->down_branches && !failover->doubts.count && !has_failed);
 	print_lost(&result);
-	print_down(&result, hint);
+	print_down(&result, missing, hint);
 	if (has_failed && !missing)
 		terminal_line(stdout, "the failover has committed, but with the errors above");
 	if (result.agreed->n_deploys || missing)

@@ -102,6 +102,11 @@ static const struct row missing_rows[] = {
 	  { "volumes=1 to=b" },
 	  "volume shop/data: its deploy has not committed" },
 	{ "it has no copy", { "volumes=1" }, "volume shop/data: it has no copy" },
+	{ "a branch is only named", { "branch=shop reason=pinned volumes=1" }, "down: shop" },
+	{ "also for a volume", { "branch=shop volumes=1" }, "down: shop" },
+	{ "another branch hides nothing",
+	  { "branch=pr reason=pinned" },
+	  "service shop/web: pinned" },
 	{ "its copy cannot be used", { "volumes=1 refused=full" }, "volume shop/data: full" },
 };
 
@@ -125,9 +130,12 @@ static void decide_missing(const struct words *options, _unused_ const char *con
 					.n_volumes = (size_t)word_number(options, "volumes", 0),
 					.unused = &volume,
 					.n_unused = 1 };
-	_cleanup_(strv_freep) char **lines = consent_missing(&loss);
+	char *branches[] = { word(options, "branch"), nullptr };
+	_cleanup_(strv_freep) char **down = nullptr;
+	_cleanup_(strv_freep) char **lines = consent_missing(&loss, branches, &down);
 
 	put_list(result, "", lines);
+	put_list(result, "down: ", down);
 }
 
 static const struct row omission_rows[] = {
@@ -135,6 +143,8 @@ static const struct row omission_rows[] = {
 	{ "a service with a reason is left out", { "first-reason" }, "partial" },
 	{ "also the last one", { "last-reason" }, "partial" },
 	{ "so is a volume without a new machine", { "first-stays" }, "partial" },
+	{ "a branch does not count", { "branch first-reason first-stays" }, "whole" },
+	{ "but hides nothing else", { "branch first-reason last-stays" }, "partial" },
 	{ "also the last volume", { "last-stays" }, "partial" },
 };
 
@@ -142,17 +152,21 @@ static void decide_omission(const struct words *options, _unused_ const char *co
 			    struct strbuf *result)
 {
 	/* The third items are beyond the ends of the lists. */
-	struct risk_service services[] = { { .reason = word(options, "first-reason") },
-					   { .reason = word(options, "last-reason") },
+	char *branches[] = { "pr", nullptr };
+	char *ns = word(options, "branch") ? "pr" : "shop";
+	struct risk_service services[] = { { .ns = ns, .reason = word(options, "first-reason") },
+					   { .ns = "shop", .reason = word(options, "last-reason") },
 					   { .reason = "" } };
-	struct risk_volume volumes[] = { { .to = word(options, "first-stays") ? NULL : "b" },
-					 { .to = word(options, "last-stays") ? NULL : "b" },
-					 { .to = NULL } };
+	struct risk_volume volumes[] = {
+		{ .ns = ns, .to = word(options, "first-stays") ? NULL : "b" },
+		{ .ns = "shop", .to = word(options, "last-stays") ? NULL : "b" },
+		{ .to = NULL }
+	};
 	const struct risk_loss loss = {
 		.services = services, .n_services = 2, .volumes = volumes, .n_volumes = 2
 	};
 
-	put(result, consent_leaves_out(&loss) ? "partial" : "whole");
+	put(result, consent_leaves_out(&loss, branches) ? "partial" : "whole");
 }
 
 static const struct row question_rows[] = {
