@@ -1,5 +1,7 @@
-/* Bus: serves the `applied`, `resolve` and `status` endpoints. */
+/* Bus: serves the `applied`, `resolve`, `lookups` and `status` endpoints. */
 #include "dnsd/dnsd.h"
+
+#include "lib/model/namespace/lookups.h"
 
 static char *stale_since(const struct dnsd *dnsd)
 {
@@ -109,6 +111,18 @@ static void on_resolve(struct bus_call *call, void *data, void *userdata)
 	bus_call_ok(call, resolved);
 }
 
+static void on_lookups(struct bus_call *call, void *data, void *userdata)
+{
+	const struct lookups_request *request = data;
+	const struct dnsd *dnsd = userdata;
+	const uint64_t now_usec = boot_now_usec();
+	_cleanup_(strv_freep) char **hosts =
+		withheld_hosts(&dnsd->withheld, request->ns,
+			       now_usec - MIN2((uint64_t)request->within_ms * 1000, now_usec));
+
+	bus_call_ok(call, &(struct lookups){ .hosts = hosts });
+}
+
 /* The projection's status, with the watermark of the zone that is served. */
 static json_t *log_status(const struct dnsd *dnsd)
 {
@@ -183,6 +197,7 @@ int dnsd_serve(struct dnsd *dnsd)
 	static const struct bus_endpoint verbs[] = {
 		{ SUBJECT_DNSD_APPLIED, on_applied },
 		{ SUBJECT_DNSD_RESOLVE, on_resolve },
+		{ SUBJECT_DNSD_LOOKUPS, on_lookups },
 	};
 
 	dnsd->daemon->health_ops = &dnsd_health;

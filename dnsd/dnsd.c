@@ -63,6 +63,7 @@ void dnsd_free(struct dnsd *dnsd)
 	tcp_free(dnsd);
 	listen_free(dnsd);
 	map_clear(&dnsd->shares, free);
+	map_clear(&dnsd->withheld, free);
 	zone_free(dnsd->zone);
 	free(dnsd->resolv_conf);
 	free(dnsd->batch);

@@ -11,6 +11,7 @@
 #include "dnsd/client.h"
 #include "dnsd/forward.h"
 #include "dnsd/message.h"
+#include "dnsd/withheld.h"
 #include "dnsd/zone.h"
 #include "lib/daemon/health.h"
 #include "lib/store/waiters.h"
@@ -128,6 +129,7 @@ struct dnsd {
 	size_t n_deferred;
 	struct timer *defer_timer; /* earliest deadline of a deferred query */
 	struct map shares;	   /* client → struct share */
+	struct map withheld;	   /* see withheld.h */
 	struct forward *forward;
 	char *resolv_conf;	/* the text that was last read; NULL: none */
 	client_fn forward_done; /* receives the answer to a forwarded query */

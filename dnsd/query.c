@@ -130,6 +130,17 @@ static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zon
 	return verdict;
 }
 
+/* `out` is an answer from the zone or the memo, so it begins with a valid question. */
+static void record_withheld(struct dnsd *dnsd, const struct zone *zone, const char *ns,
+			    const uint8_t *out)
+{
+	const bool is_denied = knot_wire_get_aa(out) && knot_wire_get_rcode(out) == KNOT_RCODE_NXDOMAIN;
+	const struct zone_namespace *own = ns && is_denied ? zone_find(zone, ns) : nullptr;
+
+	if (own && own->internal)
+		withheld_add(&dnsd->withheld, ns, out + KNOT_WIRE_HEADER_SIZE, boot_now_usec());
+}
+
 static void answer_deferred(struct dnsd *dnsd, const struct client *client, const uint8_t *wire,
 			    size_t size);
 
@@ -159,6 +170,7 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		    is_newcomer(dnsd, zone, client, &caller, &address) &&
 		    defer_query(dnsd, client, address, wire, size, answer_deferred))
 			return false;
+		record_withheld(dnsd, zone, caller.caller.ns, out);
 		dnsd->counts.answered++;
 		return true;
 	case ANSWER_FORWARD:

@@ -25,6 +25,7 @@
 #include "lib/model/namespace/agent.h"
 #include "lib/model/namespace/deploy.h"
 #include "lib/model/namespace/lease.h"
+#include "lib/model/namespace/lookups.h"
 #include "lib/model/namespace/namespace.h"
 #include "lib/model/namespace/outline.h"
 #include "lib/model/namespace/plan.h"

@@ -74,6 +74,7 @@ routed.routes all {}
 routed.failures reader {"namespace":"shop"}
 routed.traffic reader {"namespaces":["shop"]}
 dnsd.resolve all {"name":"web.shop.ployz.internal"}
+dnsd.lookups reader {"namespace":"shop","within_ms":1000}
 certd.check reader {"manifest":$MANIFEST}
 certd.keep - {"manifest":$MANIFEST}
 certd.list all {}

@@ -125,6 +125,10 @@ static void command(const char *text, struct strbuf *said)
 		take_facts(true);
 		return;
 	}
+	if (streq(text, "isolate")) {
+		((struct zone_namespace *)zone_find(dnsd.zone, "shop"))->internal = true;
+		return;
+	}
 	if (streq(text, "close")) {
 		closed = true;
 		return;
@@ -137,6 +141,11 @@ static void command(const char *text, struct strbuf *said)
 	if (streq(text, "later")) {
 		strbuf_puts(said, later.text ? later.text : "");
 		strbuf_clear(&later);
+	} else if (streq(text, "withheld")) {
+		_cleanup_(strv_freep) char **hosts = withheld_hosts(&dnsd.withheld, "shop", 0);
+		_cleanup_free_ char *list = strv_join(hosts, ",");
+
+		strbuf_puts(said, hosts ? list : "none");
 	} else if (streq(text, "log")) {
 		strbuf_puts(said, fake_log_notice);
 		*fake_log_notice = '\0';
@@ -188,6 +197,10 @@ static const struct {
 	  "127.0.0.1 " WEB "; 127.0.0.1 web A; ::1 " WEB, "10.101.7.10; NXDOMAIN; 10.101.7.10" },
 	{ "an instance has its namespace", ".10 web A; ::ffff:10.101.7.10 web A",
 	  "10.101.7.10; 10.101.7.10" },
+	{ "the outside hosts of an internal namespace are recorded",
+	  "isolate; wait 1; .10 Pay.example A; .10 pay.example A; .10 typo A; withheld",
+	  "NXDOMAIN; NXDOMAIN; NXDOMAIN; pay.example" },
+	{ "those of another one are not", "wait 1; .10 pay.example A; withheld", "REFUSED; none" },
 	{ "other machines' containers are answered", "10.101.8.9 " WEB, "10.101.7.10" },
 	{ "strangers are refused", "192.0.2.1 " WEB "; fd00::1 " WEB "; 10.101.9.1 " WEB,
 	  "REFUSED; REFUSED; REFUSED" },
@@ -328,6 +341,7 @@ int main(void)
 		memo_free(dnsd.memo);
 		zone_free(dnsd.zone);
 		map_clear(&dnsd.shares, free);
+		map_clear(&dnsd.withheld, free);
 		fake_loop_end();
 		*fake_log_notice = '\0';
 		closed = false;
