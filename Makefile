@@ -161,7 +161,7 @@ $(BUILD)/%.guest.o: $(BUILD)/%.o
 # The tests of leased run rollouts in the simulated cluster of tests/lib/rollouts/.
 $(filter $(BUILD)/tests/unit/leased/%,$(TESTS)): $(call objects,tests/lib/rollouts)
 # This one also uses placerd's planner. It exports only plan_make(), because leased has some of its other names.
-$(addprefix $(BUILD)/tests/unit/leased/,verb-phases pauses history split-hash): $(call objects,tests/lib/operations) $(BUILD)/placerd/planner.guest.o
+$(addprefix $(BUILD)/tests/unit/leased/,verb-phases pauses history split-hash copies): $(call objects,tests/lib/operations) $(BUILD)/placerd/planner.guest.o
 $(BUILD)/placerd/planner.guest.o: $(call objects,placerd/planner)
 	@$(CC) -r -nostdlib -o $@.all $^ && $(OBJCOPY) --keep-global-symbol=plan_make $@.all $@
 

@@ -49,8 +49,10 @@ static void on_entry(const struct failure *failure, const struct stream_entry *e
 	struct reading *reading = userdata;
 
 	reading->request = NULL;
-	if (entry)
+	if (entry) {
 		read_add(reading->read, entry->subject, entry->sequence, entry->data, entry->size);
+		reading->read->entries->time_usec = entry->time_usec;
+	}
 	finish(reading, failure);
 }
 

@@ -4,6 +4,7 @@
  * safeguards of a branch, to every deploy of it. */
 #include "leased/phases/phases.h"
 #include "lib/model/rules/safeguards.h"
+#include "lib/store/bucket.h"
 
 static enum phase_result refuse(struct rollout *r, enum failure_code code, char *hint, char *reason)
 {
@@ -65,27 +66,55 @@ static enum phase_result inherit_safeguards(struct rollout *r)
 	return apply_safeguards(r, &failure) < 0 ? rollout_fail(r, &failure) : PHASE_DONE;
 }
 
-enum phase_result phase_origin_start(struct rollout *r)
+/* A rollback to a revision that was no branch's brings an ordinary namespace back. */
+static int check_name(const struct rollout *r, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const bool isolates = safeguards_next_internal(r->head, r->request);
 
-	if (apply_safeguards(r, &failure) < 0)
-		return rollout_fail(r, &failure);
-	/* The volumes of a restored branch were imported before its deploy. */
-	if (!r->request->lineage || (rollout_recovers(r) && !(r->head && r->head->n_services)))
-		return PHASE_DONE;
-	if (r->head && !head_is_empty(r->head))
-		return refuse(r, FAILURE_REFUSED,
-			      xasprintf("choose another name, or first run `ployzctl ns rm %s "
-					"--volumes`",
-					r->ns),
-			      xstrdup("that namespace exists"));
-	/* A late commit that the opening entry finds must not be replaced either. */
-	r->request->plan_seq = r->head ? (int64_t)head_committed(r->head, r->sequence) : 0;
-	return phase_origin_poll(r);
+	if (!r->manifest || !r->manifest->n_services)
+		return 0;
+	for (size_t i = 0; isolates && i < r->manifest->n_services; i++)
+		if (safeguards_check_service(r->ns, &r->manifest->services[i], failure) < 0)
+			return -EPERM;
+	if (operation_has(r->request->verb, TRAIT_GOES_BACK) && !r->release_branch)
+		return 0;
+	return safeguards_check_name(r->head, r->request, failure);
 }
 
-enum phase_result phase_origin_poll(struct rollout *r)
+/* The volumes of a restored branch were imported before its deploy. */
+static bool reads_source(const struct rollout *r)
+{
+	return r->request->lineage && !(rollout_recovers(r) && !(r->head && r->head->n_services));
+}
+
+/* Reads the store's time from the lease, which has just been written, so that a slow clock does not
+ * date a branch in the past. A slow clock of the store is ignored for the same reason. */
+static enum phase_result measure_lag(struct rollout *r)
+{
+	const struct lineage *lineage = rollout_lineage(r);
+	_cleanup_free_ char *stream = nullptr, *subject = nullptr, *now = nullptr;
+	uint64_t now_usec = 0;
+	enum phase_result result;
+
+	if (r->has_lag || !lineage || !lineage->expire)
+		return PHASE_DONE;
+	if (r->read.state == RPC_IDLE) {
+		stream = bucket_stream(BUCKET_LEASES);
+		subject = bucket_subject(BUCKET_LEASES, r->ns);
+		read_begin(&r->read, stream, subject);
+	}
+	result = rollout_poll_read(r);
+	if (result != PHASE_DONE)
+		return result;
+	now = r->ops->now_text(r);
+	if (r->read.n_entries && time_parse(now, &now_usec) == 0)
+		r->lag_usec = MAX2(r->read.entries->time_usec, now_usec) - now_usec;
+	r->has_lag = true;
+	read_clear(&r->read);
+	return PHASE_DONE;
+}
+
+static enum phase_result poll_source(struct rollout *r)
 {
 	_cleanup_free_ char *subject =
 		subject_make(SUBJECT_NAMESPACE, r->request->lineage->source, NULL);
@@ -109,14 +138,39 @@ enum phase_result phase_origin_poll(struct rollout *r)
 	return result == PHASE_DONE && r->phase == PHASE_ORIGIN ? inherit_safeguards(r) : result;
 }
 
+enum phase_result phase_origin_start(struct rollout *r)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (check_name(r, &failure) < 0 || apply_safeguards(r, &failure) < 0)
+		return rollout_fail(r, &failure);
+	if (reads_source(r) && r->head && !head_is_empty(r->head))
+		return refuse(r, FAILURE_REFUSED,
+			      xasprintf("choose another name, or first run `ployzctl ns rm %s "
+					"--volumes`",
+					r->ns),
+			      xstrdup("that namespace exists"));
+	/* A late commit that the opening entry finds must not be replaced either. */
+	if (reads_source(r))
+		r->request->plan_seq = r->head ? (int64_t)head_committed(r->head, r->sequence) : 0;
+	return phase_origin_poll(r);
+}
+
+enum phase_result phase_origin_poll(struct rollout *r)
+{
+	const enum phase_result result = measure_lag(r);
+
+	return result == PHASE_DONE && reads_source(r) ? poll_source(r) : result;
+}
+
 enum phase_result phase_recheck_start(struct rollout *r)
 {
 	if (!r->request->lineage || !r->n_moves || rollout_recovers(r))
 		return PHASE_DONE;
-	return phase_origin_poll(r);
+	return poll_source(r);
 }
 
 enum phase_result phase_recheck_poll(struct rollout *r)
 {
-	return phase_origin_poll(r);
+	return poll_source(r);
 }

@@ -13,12 +13,12 @@
 /* The members of struct deploy_request that only some subjects permit. */
 enum members {
 	WITH_NOTHING = 0,
-	WITH_PULL = 1 << 0,
+	WITH_PULL = 1 << 0,	/* also `not_a_copy` */
 	WITH_TAKEOVER = 1 << 1, /* also `hostnames`, if the request has a takeover */
 	WITH_RELOCATION = 1 << 2,
 	WITH_LINEAGE = 1 << 3,
 	WITH_FILLS = 1 << 4,
-	WITH_BACKUP = 1 << 5, /* `references`, `hostnames` and `builds` */
+	WITH_BACKUP = 1 << 5, /* `references`, `hostnames`, `builds` and `internal` */
 	WITH_FAILOVER = 1 << 6,
 	WITH_CHANGE = 1 << 7,
 	WITH_SNAPSHOT = 1 << 8, /* `snapshot` in `change` */
@@ -51,6 +51,8 @@ static void drop_others(struct deploy_request *request, enum members permitted)
 {
 	if (!(permitted & WITH_PULL))
 		strv_free(steal(request->pull));
+	if (!(permitted & WITH_PULL))
+		request->not_a_copy = false;
 	if (!(permitted & WITH_TAKEOVER))
 		takeover_free(steal(request->takeover));
 	if (!(permitted & WITH_RELOCATION))
@@ -63,6 +65,8 @@ static void drop_others(struct deploy_request *request, enum members permitted)
 		pairs_free(&request->references);
 	if (!(permitted & WITH_BACKUP))
 		strv_free(steal(request->builds));
+	if (!(permitted & WITH_BACKUP))
+		request->internal = false;
 	if (!(permitted & WITH_BACKUP) && !request->takeover)
 		pairs_free(&request->hostnames);
 	if (!(permitted & WITH_FAILOVER))

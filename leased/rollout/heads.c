@@ -54,7 +54,7 @@ static struct lineage *lineage_next(const struct rollout *rollout, const char *n
 	/* A store from a backup may lack the deploys that have moved the date. */
 	if (rollout->base && rollout->base->generation != rollout->generation)
 		free(steal(lineage->expires));
-	expiry_commit(lineage, request->verb, now);
+	expiry_commit(lineage, request->verb, now, rollout->lag_usec);
 	return lineage;
 }
 
@@ -70,7 +70,7 @@ static void open_lineage(const struct rollout *rollout, struct head *head, const
 	} else if (head->lineage && !safeguards_lineage(head, request->verb)) {
 		expiry_cancel(head->lineage);
 	} else if (head->lineage && head->generation != rollout->generation) {
-		expiry_commit(head->lineage, VERB_DEPLOY, now);
+		expiry_commit(head->lineage, VERB_DEPLOY, now, rollout->lag_usec);
 	}
 }
 
@@ -112,6 +112,9 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->yields = request_yields(request);
 	open->failover = failover_volumes(request, before);
 	head->open = open;
+	head->internal = safeguards_next_internal(before, request);
+	free(head->copy_of);
+	head->copy_of = xstrdup(safeguards_next_copy_of(before, request));
 	open_lineage(rollout, head, now);
 	stamp(head, rollout, now, nonce);
 	return head;
@@ -473,6 +476,9 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	add_builds(head, request->builds);
 	head->down = head_is_empty(head) && !request->for_good;
 	head->lineage = lineage_next(rollout, now);
+	head->internal = safeguards_next_internal(rollout->head, request);
+	if (!head->n_services)
+		head->copy_of = xstrdup(safeguards_next_copy_of(rollout->head, request));
 	add_origin(rollout, head);
 	add_restoration(rollout, head);
 	stamp(head, rollout, now, nonce);

@@ -30,6 +30,7 @@ enum rpc_verdict { VERDICT_PENDING, VERDICT_ANSWER, VERDICT_ERROR };
 struct store_entry {
 	char *subject;
 	uint64_t sequence;
+	uint64_t time_usec; /* by the store's clock; 0: not known */
 	char *text;
 	size_t size;
 };

@@ -379,5 +379,5 @@ bool rollout_is_internal(const struct rollout *r)
 {
 	const struct lineage *lineage = rollout_lineage(r);
 
-	return lineage && lineage->internal;
+	return (lineage && lineage->internal) || safeguards_next_internal(r->head, r->request);
 }

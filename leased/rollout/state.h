@@ -329,6 +329,8 @@ struct rollout {
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
 	char *split_hash;	   /* of the stored release that it reuses, or NULL */
 	char *release_branch;	   /* of the revision to roll back to, as from head_branch() */
+	uint64_t lag_usec;	   /* of this machine's clock behind the store's */
+	bool has_lag;		   /* that has been measured */
 	int64_t oldest_known;	 /* rollback: a revision whose release is read for earlier ones; 0:
 				    none */
 	int64_t release_epoch;	 /* rollback: of the deploy that has stored the release */

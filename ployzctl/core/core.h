@@ -216,6 +216,8 @@ extern const struct new_command new_commands[]; /* ends with a row without a nam
 int novelty_check_manifest(struct ployzctl *ctl, const struct manifest *manifest,
 			   struct failure *failure);
 int novelty_check_command(struct ployzctl *ctl);
+/* Refuses `action`, which completes "cannot", also in a recovery. Returns like await_answer(). */
+int novelty_check_members(struct ployzctl *ctl, const char *action, struct failure *failure);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns

@@ -8,17 +8,14 @@ static char *const never_refused[] = {
 	"volume restore", "machine rm", "upgrade plan", "upgrade run", nullptr,
 };
 
-/* `action` completes "cannot". Without an apt source for Ployz, `upgrade run` needs a package. */
-static int check_members(struct ployzctl *ctl, const char *action, struct failure *failure)
+/* Without an apt source for Ployz, `upgrade run` needs a package. */
+int novelty_check_members(struct ployzctl *ctl, const char *action, struct failure *failure)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(strv_freep) char **older = nullptr;
 	_cleanup_free_ char *machines = nullptr;
-	int r = 0;
+	const int r = await_keyring(ctl, KEYRING_MACHINES, &keyring, failure);
 
-	if (ctl->verb && strv_contains(never_refused, ctl->verb->name))
-		return 0;
-	r = await_keyring(ctl, KEYRING_MACHINES, &keyring, failure);
 	older = keyring_older_members(&keyring);
 	if (r < 0 || !older)
 		return r;
@@ -29,6 +26,13 @@ static int check_members(struct ployzctl *ctl, const char *action, struct failur
 		"is lost, remove it with `ployzctl machine rm --force MACHINE`",
 		"cannot %s: it is new in version %s, and an older version is on %s", action,
 		version_current, machines);
+}
+
+static int check_members(struct ployzctl *ctl, const char *action, struct failure *failure)
+{
+	if (ctl->verb && strv_contains(never_refused, ctl->verb->name))
+		return 0;
+	return novelty_check_members(ctl, action, failure);
 }
 
 int novelty_check_manifest(struct ployzctl *ctl, const struct manifest *manifest,

@@ -189,6 +189,8 @@ struct deploy_request {
 	char **pull;		 /* as in struct plan_request */
 	bool for_good;		 /* a removal: the namespace needs no images afterwards */
 	bool no_port_check;	 /* a new instance need not answer as the old one does */
+	bool internal;		 /* recover: as in struct head */
+	bool not_a_copy;	 /* the name of a removed copy may become an ordinary namespace */
 	uint64_t max_pause;	 /* replaces that of the volumes; 0: it does not */
 	struct failover_terms *failover; /* failover only */
 	struct takeover *takeover;	 /* deploy only */

@@ -164,6 +164,8 @@ struct head {
 	struct head_volume *uncommitted;
 	size_t n_uncommitted;
 	struct lineage *lineage; /* NULL: not a branch; an empty head keeps it for a rollback */
+	bool internal;		 /* `offsite restore --internal` has isolated it like a branch */
+	char *copy_of; /* the source of a removed or failed branch that has had this name */
 	/* The last revision that has followed one without services and is no rollback; 0: none. It
 	 * distinguishes a namespace from a removed one with its name. */
 	int64_t first_revision;

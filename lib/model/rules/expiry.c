@@ -10,7 +10,7 @@ void expiry_cancel(struct lineage *lineage)
 	free(steal(lineage->expires));
 }
 
-void expiry_commit(struct lineage *lineage, const char *verb, const char *now)
+void expiry_commit(struct lineage *lineage, const char *verb, const char *now, uint64_t lag_usec)
 {
 	uint64_t now_usec = 0;
 
@@ -22,7 +22,7 @@ void expiry_commit(struct lineage *lineage, const char *verb, const char *now)
 		return;
 	free(steal(lineage->expires));
 	if (time_parse(now, &now_usec) == 0)
-		lineage->expires = time_format(now_usec + lineage->expire);
+		lineage->expires = time_format(now_usec + lag_usec + lineage->expire);
 }
 
 uint64_t expiry_usec(const struct head *head)

@@ -8,8 +8,9 @@
  * So a rehearsal is not removed between two of its deploys, however long each takes. */
 #define EXPIRY_QUIET_USEC (120 * 1000000ULL)
 
-/* Sets or removes the date of a lineage that a deploy with this verb commits at `now`. */
-void expiry_commit(struct lineage *lineage, const char *verb, const char *now);
+/* Sets or removes the date of a lineage that a deploy with this verb commits at `now`, by a clock
+ * that is `lag_usec` behind the store's. */
+void expiry_commit(struct lineage *lineage, const char *verb, const char *now, uint64_t lag_usec);
 void expiry_cancel(struct lineage *lineage);
 /* Returns when the namespace is to be removed, by the wall clock, or 0 if never. */
 uint64_t expiry_usec(const struct head *head);

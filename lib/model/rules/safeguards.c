@@ -1,4 +1,4 @@
-/* Decides what a branch with safeguards may run (pure decision). */
+/* Decides what a copy with safeguards may run (pure decision). */
 #include "lib/model/rules/safeguards.h"
 
 #include "lib/base/str.h"
@@ -20,7 +20,71 @@ bool safeguards_is_internal(const struct head *head)
 	const struct lineage *lineage =
 		safeguards_lineage(head, head->open ? head->open->verb : VERB_DEPLOY);
 
-	return (head->open && head->open->internal) || (lineage && lineage->internal);
+	return head->internal || (head->open && head->open->internal) ||
+	       (lineage && lineage->internal);
+}
+
+/* These requests say themselves what the namespace becomes. */
+static bool sets_kind(const struct deploy_request *request)
+{
+	return request->lineage || request->not_a_copy ||
+	       operation_has(request->verb, TRAIT_FROM_BACKUP);
+}
+
+/* The isolation is fixed while services exist, because a container keeps it until its removal. */
+bool safeguards_next_internal(const struct head *head, const struct deploy_request *request)
+{
+	if (head && (head->n_services || !sets_kind(request)))
+		return head->internal;
+	return request->internal;
+}
+
+const char *safeguards_next_copy_of(const struct head *head, const struct deploy_request *request)
+{
+	if (sets_kind(request))
+		return request->lineage ? request->lineage->source : nullptr;
+	if (!head || head->n_services)
+		return nullptr;
+	return head->lineage ? head->lineage->source : head->copy_of;
+}
+
+int safeguards_check_name(const struct head *head, const struct deploy_request *request,
+			  struct failure *failure)
+{
+	const bool is_branch = safeguards_lineage(head, request->verb);
+	const char *source = safeguards_next_copy_of(head, request);
+	_cleanup_free_ char *hint = nullptr;
+
+	if (!head)
+		return 0;
+	if (request->internal && head->n_services && !safeguards_is_internal(head))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "restore it beside them with --as NEW, or leave out --internal",
+				   "cannot isolate namespace %s: it has services", head->ns);
+	if (request->not_a_copy && (is_branch || (head->internal && head->n_services))) {
+		hint = xasprintf("leave out that option, or first run `ployzctl ns rm %s%s`",
+				 head->ns, is_branch ? " --volumes" : "");
+		return failure_set(failure, FAILURE_REFUSED, hint,
+				   "cannot use --not-a-copy: namespace %s is still a copy",
+				   head->ns);
+	}
+	if (is_branch || sets_kind(request))
+		return 0;
+	if (head->internal && head_is_empty(head) && !operation_has(request->verb, TRAIT_GOES_BACK))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "for an ordinary namespace, deploy with --not-a-copy",
+				   "cannot deploy namespace %s: it is a removed internal restore",
+				   head->ns);
+	if (!source)
+		return 0;
+	hint = xasprintf("first run `ployzctl branch %s %s` with its options, or, for an ordinary "
+			 "namespace, deploy with --not-a-copy",
+			 source, head->ns);
+	return failure_set(
+		failure, FAILURE_REFUSED, hint,
+		"cannot deploy namespace %s: it is a removed branch, and would reach the "
+		"outside with the values of the files",
+		head->ns);
 }
 
 void safeguards_inherit(struct lineage *lineage, const struct lineage *parent)
@@ -101,7 +165,8 @@ int safeguards_check_service(const char *ns, const struct service *service, stru
 
 	if (!reason)
 		return 0;
-	return failure_set(failure, FAILURE_REFUSED, "remove that from the service",
+	return failure_set(failure, FAILURE_REFUSED,
+			   "remove that from the service, or make a branch with --allow-outside",
 			   "cannot isolate namespace %s: service %s %s", ns, service->name, reason);
 }
 

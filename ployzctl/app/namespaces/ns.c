@@ -187,6 +187,8 @@ static void show_head(const struct workload *workload, const struct head *head, 
 		terminal_line(stdout, "why        %s", terminal_literal(head->why));
 	if (head->lineage)
 		show_lineage(head->lineage);
+	if (head->internal)
+		terminal_line(stdout, "internal   since its restore; its containers reach only each other");
 	if (head->open)
 		terminal_line(stdout,
 			      "open       %s %s by %s on machine %s since %s; run `ployzctl deploy "

@@ -11,7 +11,7 @@ struct project_options {
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
-	bool accept_neighbours, accept_hidden_data;
+	bool accept_neighbours, accept_hidden_data, not_a_copy;
 	char *watch;
 	bool rollback, rehearse;
 };
@@ -50,12 +50,16 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 #define HIDDEN_DATA_OPTION                                                  \
 	OPTION("accept-hidden-data", CONFIG_BOOL, accept_hidden_data, NULL, \
 	       "let a service lose a volume or a host path, or replace another project")
+#define NOT_A_COPY_OPTION                                   \
+	OPTION("not-a-copy", CONFIG_BOOL, not_a_copy, NULL, \
+	       "make an ordinary namespace under the name of a removed branch")
 static const struct config_row plan_rows[] = {
 	FILE_OPTIONS,
 	NO_BUILD_OPTION,
 	KEEP_OPTION,
 	TAKE_OVER_OPTIONS,
 	HIDDEN_DATA_OPTION,
+	NOT_A_COPY_OPTION,
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
 	       "also build the release, and try it on an isolated copy of the data"),
 	OPTION_MAX_PAUSE,
@@ -74,6 +78,7 @@ static const struct config_row deploy_rows[] = {
 	       "stop the Compose project of this name on a machine, and take its data"),
 	TAKE_OVER_OPTIONS,
 	HIDDEN_DATA_OPTION,
+	NOT_A_COPY_OPTION,
 	OPTION("pull", CONFIG_BOOL, pull, NULL,
 	       "ask the registry for the images of all services, or of the named ones"),
 	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
@@ -187,6 +192,7 @@ static int read_project(struct project *project, const struct project_options *o
 	int code = 0;
 
 	project->keeps_data = !options->accept_hidden_data;
+	project->not_a_copy = options->not_a_copy;
 	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
 	project->takeover.accepts_variables = options->files.accepts_variables;
@@ -508,6 +514,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 	task.unnamed = is_unnamed(&project.compose);
 	task.project = *project.identity ? project.identity : nullptr;
 	task.is_foreign = project.is_foreign;
+	task.not_a_copy = project.not_a_copy;
 	task.keeps_data = project.keeps_data;
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options, rehearse);

@@ -2,6 +2,7 @@
 #include "ployzctl/app/project/project.h"
 
 #include "lib/model/namespace/branch-env.h"
+#include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/deploy/branch-variables.h"
 #include "ployzctl/core/screen.h"
 
@@ -230,13 +231,6 @@ static int choose_values(struct project *project)
 			    c->secrets[i].size);
 	code = has_own ? apply_own(project, branch)
 		       : manifest_file_adapt(project->manifest, c->ns, NULL);
-	if (lineage && !branch && (lineage->internal || lineage->auth))
-		terminal_line(
-			stderr,
-			"warning: branch %s has been removed, so this deploy makes an ordinary "
-			"namespace, without isolation or a password; for a branch, first run "
-			"`ployzctl branch %s %s` with its options",
-			c->ns, lineage->source, c->ns);
 	/* The `--env` of a removed branch is in no secret, so the own values would be incomplete.
 	 */
 	if (!code && lineage && !branch &&
@@ -251,6 +245,22 @@ static int choose_values(struct project *project)
 	if (!code && branch)
 		versions_mark_copies(&project->values, branch->source, project->own.secrets);
 	return code;
+}
+
+/* leased checks this too, but only after the builds, and after the secrets are stored. */
+static int check_name(struct project *project)
+{
+	const char *ns = project->manifest ? project->manifest->ns : nullptr;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(project_clear) struct project named = { .ctl = project->ctl, .compose.ns = ns };
+	struct project *reading = project->compose.ns ? project : &named;
+	const struct deploy_request request = { .not_a_copy = project->not_a_copy };
+
+	if (read_head(reading))
+		return reading->head_code;
+	if (safeguards_check_name(reading->head, &request, &failure) < 0)
+		return session_report(&failure);
+	return 0;
 }
 
 static int open_namespace(struct project *project)
@@ -454,6 +464,11 @@ int project_read(struct project *project, const struct compose_options *options)
 	/* Without the stored variables, the errors about missing ones would be false. */
 	if (project->stored && !c->stored)
 		return project->head_code;
+	if (!project->offline &&
+	    (project->manifest ? project->manifest->n_services : !!project->head))
+		code = check_name(project);
+	if (code)
+		return code;
 	if (!project->manifest && options->keeps_variables && c->ns && !has_services(project))
 		terminal_line(stderr,
 			      "warning: namespace %s does not exist or has expired, so it has no "

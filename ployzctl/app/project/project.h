@@ -31,6 +31,7 @@ struct project {
 	bool offline;
 	bool keeps_data;	 /* see struct deploy_task */
 	bool is_foreign;	 /* likewise */
+	bool not_a_copy;	 /* likewise */
 	char identity[32];	 /* the `project` for its head; empty: none */
 	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
 	struct builder *builder; /* NULL until builds_begin() */

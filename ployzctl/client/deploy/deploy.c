@@ -6,6 +6,7 @@
 #include "lib/model/gateway/tls.h"
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/client/deploy/isolation.h"
 
 static void print_warnings(const struct plan *plan)
 {
@@ -214,6 +215,8 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.failover = task->failover,
 		.takeover = task->takeover,
 		.no_port_check = task->no_port_check,
+		.internal = task->internal,
+		.not_a_copy = task->not_a_copy,
 		.hostnames = task->hostnames,
 		.builds = task->builds,
 		.versions = task->versions,
@@ -277,6 +280,7 @@ int deploy_task_submit(struct deploy_task *task)
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
 	task->revision = task->committed && record->changed ? record->revision : 0;
+	isolation_explain(ctl, record, task->lineage);
 	if (!task->committed || task->is_step)
 		return code;
 	code = add_certificates(task, code);

@@ -322,6 +322,7 @@ struct deploy_task {
 	char *project;			 /* likewise */
 	char **pull;			 /* likewise */
 	bool no_port_check;		 /* likewise */
+	bool internal, not_a_copy;	 /* likewise */
 	struct pairs hostnames;		 /* likewise */
 	char **builds;			 /* likewise */
 	struct pairs versions;		 /* likewise */

@@ -126,3 +126,15 @@ void compare_print_shared(const struct own_values *own, const struct values *val
 			      s.is_unsure ? "not compared, and possibly " : "", ns, names);
 	strv_free(s.names);
 }
+
+char **compare_shared_secrets(const struct own_values *own, const struct values *values)
+{
+	_cleanup_(places_clear) struct places places = places_list(values);
+	struct sharing s = { .own = own, .values = values };
+
+	for (size_t i = 0; i < places.count; i++)
+		if (places.items[i].setting && places.items[i].setting->secret)
+			add_place(&s, &places.items[i]);
+	strv_sort(s.names);
+	return s.names;
+}

@@ -189,5 +189,7 @@ void compare_drop_unchanged(const struct values *values, struct differences *dif
  * committed manifest, or is NULL if the branch has just been copied from it. */
 void compare_print_shared(const struct own_values *own, const struct values *values, const char *ns,
 			  const struct values *source);
+/* Returns the secrets and secret variables that a new branch shares. The caller owns the list. */
+char **compare_shared_secrets(const struct own_values *own, const struct values *values);
 
 #endif

@@ -1,6 +1,8 @@
 /* Has placerd plan the deploy of a restore, before anything is downloaded. */
 #include "ployzctl/data/offsite/restore.h"
 
+#include "lib/model/rules/safeguards.h"
+
 struct preview {
 	struct ployzctl *ctl;
 	struct plan_request request;
@@ -75,6 +77,27 @@ static void note_copies(const struct inventory *inventory, struct restoration *r
 	}
 }
 
+/* Adds what leased would refuse after the download. */
+static void check_isolation(struct restoration *restoration)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct manifest *manifest = restoration->manifest;
+	const struct deploy_request request = { .verb = (char *)VERB_RECOVER, .internal = true };
+	struct plan *plan = restoration->plan;
+	const char *hint = "restore this namespace without --internal";
+
+	if (!restoration_isolates(restoration, true))
+		return;
+	if (safeguards_check_name(restoration->head, &request, &failure) < 0)
+		hint = failure.hint;
+	for (size_t i = 0; !failure_is_set(&failure) && i < manifest->n_services; i++)
+		safeguards_check_service(restoration->ns, &manifest->services[i], &failure);
+	if (failure_is_set(&failure))
+		*array_add(plan->refusals, plan->n_refusals) =
+			(struct plan_refusal){ .message = xstrdup(failure.message),
+					       .hint = xstrdup(hint) };
+}
+
 int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumptions *assumed,
 		     struct restoration *restoration)
 {
@@ -92,6 +115,7 @@ int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumpt
 	     secrets_prepare(ctl, restoration->manifest, NULL, false, &failure) < 0) ||
 	    layout_place(layout, restoration, ask_placerd, &preview, &failure) < 0)
 		return await_report(ctl, &failure);
+	check_isolation(restoration);
 	if (!restoration->plan->n_refusals)
 		assumptions_add_plan(assumed, restoration->manifest, restoration->plan);
 	note_copies(layout->inventory, restoration);

@@ -266,6 +266,18 @@ enum existing restoration_judge_existing(const struct backup_source *source,
 								 : EXISTING_OTHER_BACKUP;
 }
 
+bool restoration_isolates(const struct restoration *restoration, bool has_lineage)
+{
+	const struct head *head = restoration->head;
+	const struct lineage *lineage = restoration->lineage;
+
+	if (head && head->internal && (head->n_services || restoration->volume))
+		return true;
+	/* A copy under another name is isolated also if it cannot become a branch. */
+	return restoration->internal || (!has_lineage && lineage && lineage->internal &&
+					 !streq(restoration->ns, restoration->saved->head->ns));
+}
+
 int restoration_exit_code(const struct restoration *restorations, size_t count, int code)
 {
 	for (size_t i = 0; !code && i < count; i++)

@@ -427,6 +427,7 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 	 * a branch. */
 	if (!task->n_fills && !runs)
 		task->lineage = restoration->lineage;
+	task->internal = restoration_isolates(restoration, task->lineage);
 	code = filling_plan(&filling) ?: deploy_task_submit(task);
 	restoration->done = task->committed;
 	if (*task->deploy && !task->committed &&

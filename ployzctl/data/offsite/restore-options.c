@@ -15,6 +15,11 @@ static const struct config_row rows[] = {
 	  "with --as, keep the routes of a host under a new name; may be repeated", 0, 0 },
 	{ "copy-secrets", CONFIG_BOOL, offsetof(struct restore_options, copy_secrets), NULL, NULL,
 	  "with --as, copy a secret also if an earlier branch had its own", 0, 0 },
+	{ "allow-outside", CONFIG_BOOL, offsetof(struct restore_options, allow_outside), NULL, NULL,
+	  "with --as, let its containers reach the outside, with the secrets of the source", 0, 0 },
+	{ "internal", CONFIG_BOOL, offsetof(struct restore_options, internal), NULL, NULL,
+	  "let the containers of each namespace reach only each other; the default with --as", 0,
+	  0 },
 	{ "abandon", CONFIG_BOOL, offsetof(struct restore_options, abandon), NULL, NULL,
 	  "give up an unfinished restore, and delete what it has downloaded", 0, 0 },
 	OPTION_YES(""),
@@ -60,6 +65,13 @@ int restore_check_options(const struct restore_options *options, const char *ns,
 	if (!options->as && (options->hosts || options->copy_secrets))
 		return session_refuse(FAILURE_INVALID, "add --as NEW",
 				      "cannot use --host or --copy-secrets: they are for a branch");
+	if (!options->as && options->allow_outside)
+		return session_refuse(FAILURE_INVALID, "add --as NEW, or leave it out",
+				      "cannot use --allow-outside: it is for a branch");
+	if (volume && options->internal)
+		return session_refuse(FAILURE_INVALID, "restore the namespace with --as NEW",
+				      "cannot use --internal: volume %s/%s returns to its services",
+				      ns, volume);
 	if (options->as && streq(options->as, ns))
 		return session_refuse(FAILURE_INVALID, "choose another name, or leave out --as",
 				      "cannot restore namespace %s as a branch of itself",
@@ -113,6 +125,10 @@ char *restore_arguments(const struct restore_options *options, const char *targe
 		add_quoted(&text, "host", *host);
 	if (options->copy_secrets)
 		strbuf_puts(&text, " --copy-secrets");
+	if (options->allow_outside)
+		strbuf_puts(&text, " --allow-outside");
+	if (options->internal)
+		strbuf_puts(&text, " --internal");
 	assert(text.text);
 	return str_valid(text.text + 1, text.size - 1);
 }

@@ -1,8 +1,9 @@
 /* `ployzctl offsite restore`: brings back a whole cluster, or a namespace or volume in a running
  * one. It checks all that it can before the question, and each step finds what an earlier command
  * has done. */
+#include "lib/model/rules/safeguards.h"
 #include "ployzctl/data/offsite/restore.h"
-#include "ployzctl/data/redeploy/branch-values.h"
+#include "ployzctl/data/redeploy/branch-rules.h"
 #include "ployzctl/data/redeploy/redeploy.h"
 #include "ployzctl/data/volumes/renewal.h"
 
@@ -59,6 +60,7 @@ static int add_restoration(struct recovering *recovering, const char *ns)
 	else
 		code = restoration_choose_namespace(source, &recovering->inventory, ns,
 						    restoration);
+	restoration->internal = recovering->options->internal && !recovering->options->as;
 	if (!source->list.undecided)
 		source_warn_of_rival(source, ns,
 				     restoration->catalogue ? restoration->catalogue->number : 0);
@@ -211,6 +213,7 @@ static int make_branch(struct recovering *recovering, struct restoration *restor
 		xasprintf("restore namespace %s as %s", source->ns, restoration->ns);
 	_cleanup_free_ char *hint = xasprintf(
 		"choose another name, or first run `ployzctl ns rm %s --volumes`", restoration->ns);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct branch_values *values = &recovering->values;
 	bool unused = true;
 	int code = 0;
@@ -227,6 +230,9 @@ static int make_branch(struct recovering *recovering, struct restoration *restor
 	restoration->lineage = codec_new(&lineage_schema);
 	restoration->lineage->source = xstrdup(source->ns);
 	restoration->lineage->revision = source->revision;
+	if (branch_isolate(restoration->lineage, source->lineage, recovering->options->internal,
+			   recovering->options->allow_outside, &failure) < 0)
+		return session_report(&failure);
 	branch_values_init(values, recovering->ctl, source->ns, restoration->ns);
 	import_reseal(&importing, source->ns, &values->source.stored);
 	values->source.is_read = true;
@@ -269,6 +275,26 @@ static int place(struct recovering *recovering)
 	return code;
 }
 
+/* A namespace with services keeps its isolation, or its lack of one, whatever the options are. */
+static void report_isolation(const struct restoration *restoration)
+{
+	const struct head *head = restoration->head;
+
+	if (restoration->internal && restoration->done && head && head->n_services &&
+	    !safeguards_is_internal(head))
+		terminal_line(
+			stderr,
+			"warning: namespace %s was restored without --internal, and reaches the "
+			"outside",
+			head->ns);
+	else if (!restoration->internal && head && head->internal && head->n_services)
+		terminal_line(
+			stderr,
+			"warning: namespace %s stays internal; to open it, run `ployzctl ns rm "
+			"%s`, and restore it by its name",
+			head->ns, head->ns);
+}
+
 /* Prints the plans. A namespace that does not fit does not prevent the restore of the others. */
 static int report(struct recovering *recovering)
 {
@@ -281,6 +307,7 @@ static int report(struct recovering *recovering)
 	for (size_t i = 0; i < recovering->count; i++) {
 		const struct restoration *restoration = &recovering->restorations[i];
 
+		report_isolation(restoration);
 		note_failure(recovering, report_refusals(restoration));
 		feasible |= !restoration->done && !is_refused(restoration);
 	}
@@ -296,8 +323,14 @@ static int plan(struct recovering *recovering)
 {
 	struct ployzctl *ctl = recovering->ctl;
 	const struct restore_options *options = recovering->options;
-	int code = source_open(ctl, &options->source, &recovering->source);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
 
+	/* An older leased would ignore the option, and start the services with a way out. */
+	if (options->internal && !options->as &&
+	    novelty_check_members(ctl, "run `offsite restore --internal`", &failure) < 0)
+		return await_report(ctl, &failure);
+	code = source_open(ctl, &options->source, &recovering->source);
 	if (!code)
 		code = lookup_copies(ctl, options->as ?: recovering->only, NULL, INVENTORY_SIZES,
 				     &recovering->inventory);
@@ -482,6 +515,10 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 		renew_standbys(ctl, recovering.restorations);
 		return conclude(&recovering);
 	}
+	if (!code && options->as &&
+	    !branch_values_confirm(&recovering.values, recovering.restorations->lineage,
+				   "restore the backup", &code))
+		return code;
 	if (code || ctl->options.dry_run ||
 	    !session_confirm(ctl->options.yes, question_of(&recovering), "restore the backup",
 			     &code))

@@ -42,6 +42,7 @@ struct restoration {
 	int64_t sequence;	   /* of the last commit that the operator has seen or made */
 	struct manifest *manifest; /* adapted to this cluster */
 	struct lineage *lineage;   /* NULL: it does not become a branch */
+	bool internal;		   /* as in struct deploy_request */
 	struct restored_volume *volumes;
 	size_t n_volumes;
 	struct plan *plan; /* made in advance, and may have refusals; NULL: placerd is older */
@@ -134,6 +135,9 @@ enum existing {
 enum existing restoration_judge_existing(const struct backup_source *source,
 					 const struct restoration *restoration,
 					 const struct head *head, bool continues);
+/* Returns the `internal` of the deploy that brings the namespace back; `has_lineage`: that deploy
+ * makes a branch. */
+bool restoration_isolates(const struct restoration *restoration, bool has_lineage);
 /* `code` is that of the first failure, or 0. */
 int restoration_exit_code(const struct restoration *restorations, size_t count, int code);
 
@@ -229,7 +233,7 @@ struct restore_options {
 	struct source_options source;
 	char *as;
 	char **maps, **hosts;
-	bool copy_secrets, abandon;
+	bool copy_secrets, abandon, internal, allow_outside;
 };
 extern const struct verb_options options_offsite_restore;
 int restore_argument(const char *word);

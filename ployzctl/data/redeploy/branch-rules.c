@@ -63,6 +63,26 @@ bool branch_needs_consent(const struct lineage *lineage, bool yes)
 	return lineage->n_volumes && !yes;
 }
 
+int branch_isolate(struct lineage *lineage, const struct lineage *parent, bool internal,
+		   bool allow_outside, struct failure *failure)
+{
+	_cleanup_free_ char *hint = nullptr;
+
+	lineage->internal = !allow_outside;
+	if (allow_outside && internal)
+		return failure_set(failure, FAILURE_INVALID, "give only one of them",
+				   "cannot use --allow-outside: the command also has --internal");
+	if (!allow_outside || !parent || !parent->internal)
+		return 0;
+	hint = xasprintf("leave out that option, or copy %s instead",
+			 parent->ancestors && *parent->ancestors ? *parent->ancestors
+								 : parent->source);
+	return failure_set(
+		failure, FAILURE_REFUSED, hint,
+		"cannot use --allow-outside: %s is an internal branch, and so are its copies",
+		lineage->source);
+}
+
 /* --- a failed branch */
 
 bool branch_has_failed(int code)

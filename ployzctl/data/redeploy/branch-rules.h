@@ -19,6 +19,10 @@ char **branch_replaced_secrets(const struct branch_values *b);
  * replaces without asking. `is_new`: the secret has no version yet. */
 bool branch_secret_is_copy(const char *name, bool is_new, const struct pairs *given);
 bool branch_needs_consent(const struct lineage *lineage, bool yes);
+/* Makes a new branch internal, unless it has `allow_outside`. `parent` is the lineage of its
+ * source, or NULL. Returns 0, or a negative errno with `failure`. */
+int branch_isolate(struct lineage *lineage, const struct lineage *parent, bool internal,
+		   bool allow_outside, struct failure *failure);
 
 /* Whether the exit code shows that the branch neither exists nor can still commit. */
 bool branch_has_failed(int code);

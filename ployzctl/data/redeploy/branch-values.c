@@ -19,6 +19,7 @@ void branch_values_clear(struct branch_values *b)
 	secret_copies_free(b->copies);
 	stored_variables_free(b->stored);
 	strv_free(b->used);
+	strv_free(b->shared);
 	values_clear(&b->values);
 	pairs_free(&b->given);
 	own_clear(&b->own);
@@ -147,7 +148,30 @@ int branch_values_apply(struct branch_values *b, bool replace_own)
 			"the own values of %s pass to its branch, unless this command sets them",
 			b->source.ns);
 	compare_print_shared(&b->own, &b->values, b->source.ns, NULL);
+	b->shared = compare_shared_secrets(&b->own, &b->values);
 	return versions_choose(&b->values, &b->target, 0) ?: copy_secrets(b, replace_own);
+}
+
+bool branch_values_confirm(const struct branch_values *b, const struct lineage *lineage,
+			   const char *what, int *ret_code)
+{
+	const struct ployzctl *ctl = b->target.ctl;
+	const bool asks = session_can_ask() && !ctl->options.yes && !ctl->options.dry_run;
+	_cleanup_free_ char *names = strv_join(b->shared, ", ");
+	_cleanup_free_ char *means =
+		b->shared ? xasprintf("with these secrets of %s: %s", b->source.ns, names)
+			  : xasprintf("as a copy of %s, but without its secrets", b->source.ns);
+	_cleanup_free_ char *question =
+		xasprintf("Let %s reach the outside %s?", b->target.ns, means);
+
+	if (lineage->internal)
+		terminal_line(
+			stderr,
+			"note: the containers of %s reach only each other; see --allow-outside",
+			b->target.ns);
+	else if (!asks)
+		terminal_line(stderr, "warning: %s reaches the outside %s", b->target.ns, means);
+	return session_confirm(lineage->internal || !asks, question, what, ret_code);
 }
 
 void branch_values_undo(struct branch_values *b, bool has_readable)

@@ -12,6 +12,7 @@ struct branch_values {
 	struct values values;
 	struct stored_variables *stored; /* of the source, and then of the branch */
 	char **used;			 /* the secrets in the source's manifest */
+	char **shared;			 /* from compare_shared_secrets() */
 	struct secret_copies *copies;
 };
 void branch_values_init(struct branch_values *b, struct ployzctl *ctl, const char *source,
@@ -26,6 +27,10 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 		       const struct lineage *parent, size_t n_given, bool may_reset);
 /* Sets `copies`, after branch_adapt(). `replace_own` is as in struct secret_copying. */
 int branch_values_apply(struct branch_values *b, bool replace_own);
+/* Says what the branch can reach. If that is the outside, it names the shared secrets, and asks on
+ * a terminal. Returns like session_confirm(). */
+bool branch_values_confirm(const struct branch_values *b, const struct lineage *lineage,
+			   const char *what, int *ret_code);
 /* Removes the copied secrets of a branch that has failed. Its own values stay, because a deploy to
  * its name must not get those of the files. `has_readable`: the command has `--env`. */
 void branch_values_undo(struct branch_values *b, bool has_readable);

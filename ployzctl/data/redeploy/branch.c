@@ -1,6 +1,7 @@
 /* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
 #include "lib/codec/text.h"
 #include "lib/model/gateway/passwords.h"
+#include "lib/model/gateway/tls.h"
 #include "lib/model/namespace/branch-env.h"
 #include "lib/model/rules/mounts.h"
 #include "lib/model/rules/safeguards.h"
@@ -16,7 +17,7 @@ struct branch_options {
 	char **hosts, **env, **env_files;
 	int64_t replicas;
 	char *to;
-	bool copy_secrets, reset_env, internal, tls;
+	bool copy_secrets, reset_env, internal, allow_outside, tls, no_tls;
 	char *auth, *expire;
 };
 static const struct config_row rows[] = {
@@ -29,9 +30,13 @@ static const struct config_row rows[] = {
 	  "ask visitors for a password of this file (-: standard input), with lines USER:PASSWORD",
 	  0, 0 },
 	{ "tls", CONFIG_BOOL, offsetof(struct branch_options, tls), NULL, NULL,
-	  "get certificates for its hosts", 0, 0 },
+	  "get certificates for its hosts; the default with --auth, if the cluster can", 0, 0 },
+	{ "no-tls", CONFIG_BOOL, offsetof(struct branch_options, no_tls), NULL, NULL,
+	  "get no certificates because of --auth", 0, 0 },
+	{ "allow-outside", CONFIG_BOOL, offsetof(struct branch_options, allow_outside), NULL, NULL,
+	  "let its containers reach the outside, with the secrets of the source", 0, 0 },
 	{ "internal", CONFIG_BOOL, offsetof(struct branch_options, internal), NULL, NULL,
-	  "let its containers connect only to each other", 0, 0 },
+	  "let its containers connect only to each other; the default", 0, 0 },
 	{ "expire", CONFIG_STRING, offsetof(struct branch_options, expire), NULL, "DURATION",
 	  "remove it with its volumes after this long without a deploy or rollback", 0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
@@ -47,7 +52,7 @@ static const struct config_row rows[] = {
 	  "run the whole branch on this machine", 0, 0 },
 	{ "copy-secrets", CONFIG_BOOL, offsetof(struct branch_options, copy_secrets), NULL, NULL,
 	  "copy a secret also if an earlier branch of this name had its own", 0, 0 },
-	OPTION_YES(" before copying volumes"),
+	OPTION_YES(""),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,
 	OPTION_MAX_PAUSE,
@@ -137,9 +142,11 @@ static int take_safeguards(struct branch *branch)
 	const struct branch_options *options = branch->options;
 	int code = options->expire ? take_expiry(&branch->lineage, options->expire) : 0;
 
-	branch->lineage.internal = options->internal;
 	branch->lineage.tls = options->tls;
 	branch->lineage.auth = options->auth;
+	if (!code && options->tls && options->no_tls)
+		code = session_refuse(FAILURE_INVALID, "give only one of them",
+				      "cannot use --no-tls: the command also has --tls");
 	if (!code && (options->auth || options->tls) && !options->hosts)
 		code = session_refuse(FAILURE_INVALID, "add --host OLD=NEW",
 				      "cannot use %s: the branch has no host",
@@ -311,11 +318,15 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	const struct branch_options *options = branch->options;
 	const struct member *member =
 		options->to ? snapshot_member(branch->inventory.snapshot, options->to) : NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct lineage *lineage = &branch->lineage;
 
 	if (options->to && (!member || member->life_cycle == MACHINE_REMOVED))
 		return machine_unknown(options->to);
 	lineage->source = xstrdup(branch->source);
+	if (branch_isolate(lineage, branch->head->lineage, options->internal,
+			   options->allow_outside, &failure) < 0)
+		return session_report(&failure);
 	lineage->revision = branch->head->revision;
 	lineage->replicas = options->replicas;
 	lineage->has_env = manifest->branch_env.count > 0;
@@ -323,6 +334,29 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	if (streq(options->volumes, "copy"))
 		branch_volumes_add(branch->head, manifest, lineage);
 	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
+}
+
+/* Gives a branch with a password certificates, if certd can obtain them for all its hosts. */
+static int add_certificates(struct branch *branch, struct manifest *manifest)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(manifest_freep) struct manifest *secure = nullptr;
+	_cleanup_(tls_verdict_freep) struct tls_verdict *verdict = nullptr;
+
+	if (!branch->options->auth || branch->options->no_tls || branch->lineage.tls)
+		return 0;
+	secure = codec_copy(&manifest_schema, manifest);
+	lineage_protect(&(struct lineage){ .tls = true }, secure, 0);
+	if (await_answer(branch->ctl, SUBJECT_CERT_CHECK, &(struct tls_check){ .manifest = secure },
+			 CERTD_USEC, &verdict, &failure) < 0)
+		return await_report(branch->ctl, &failure);
+	branch->lineage.tls = !verdict->n_refusals;
+	lineage_protect(&branch->lineage, manifest, 0);
+	if (verdict->n_refusals)
+		terminal_line(stderr,
+			      "warning: %s; a route without TLS sends the password unencrypted",
+			      verdict->refusals->message);
+	return 0;
 }
 
 /* --- the deploy */
@@ -370,9 +404,6 @@ static int execute(struct branch *branch)
 
 static void print_lifetime(const struct branch *branch)
 {
-	if (branch->lineage.internal)
-		terminal_line(stderr, "note: the containers of %s reach only each other",
-			      branch->ns);
 	if (branch->filling.release->manifest->n_volumes)
 		terminal_line(
 			stderr,
@@ -403,6 +434,8 @@ static int run(struct branch *branch)
 	if (!code)
 		code = describe(branch, branch->filling.release->manifest);
 	if (!code)
+		code = add_certificates(branch, branch->filling.release->manifest);
+	if (!code)
 		code = branch_volumes_place(branch->ctl, branch->inventory.snapshot,
 					    branch->filling.release->manifest, &branch->lineage);
 	if (!code && branch->passwords)
@@ -414,7 +447,9 @@ static int run(struct branch *branch)
 		code = filling_plan(&branch->filling);
 	if (!code)
 		print_lifetime(branch);
-	if (code || branch->ctl->options.dry_run ||
+	if (code ||
+	    !branch_values_confirm(&branch->values, &branch->lineage, branch->what, &code) ||
+	    branch->ctl->options.dry_run ||
 	    !session_confirm(!branch_needs_consent(&branch->lineage, branch->ctl->options.yes),
 			     "Copy the volumes, and start the branch?", branch->what, &code))
 		return code;

@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: long, 120 s; needs: compose
-# Containers of an internal branch try the ways out, on Docker and on Podman. An ordinary branch of the same namespace
+# Containers of an internal branch try the ways out, on Docker and on Podman. A branch with --allow-outside
 # shows that each attempt could otherwise succeed.
 # shellcheck disable=SC2016 # the containers' shells expand the variables
 . tests/cluster/commands/commands.sh
@@ -37,8 +37,8 @@ services:
 END
 site ''
 use docker
-for command in "deploy -f $work/site.yaml" "deploy -f $work/public.yaml" 'branch site open --host site.test=open.test' \
-	'branch site closed --host site.test=closed.test --internal'; do
+for command in "deploy -f $work/site.yaml" "deploy -f $work/public.yaml" 'branch site open --host site.test=open.test --allow-outside' \
+	'branch site closed --host site.test=closed.test'; do
 	# shellcheck disable=SC2086 # the words of the command
 	ok "$command" ployzctl $command || bail 'the other checks need that namespace'
 done

@@ -113,7 +113,8 @@ original
 echo MAIL=broken >"$work/own.env"
 fails 'pr-3 keeps its own variables' key ci branch shop pr-3 --env-file "$work/own.env" --env KEY=own-key
 set_secret pr-3/ployz-branch-env MAIL=own
-should key ci deploy --namespace pr-3
+fails 'it is a removed branch' key ci deploy --namespace pr-3
+should key ci deploy --namespace pr-3 --not-a-copy
 runs_with pr-3 KEY=own-key MAIL=own
 set_secret pr-3/compose-secret-file own-file
 should key ci deploy --namespace pr-3

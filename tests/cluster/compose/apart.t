@@ -61,7 +61,7 @@ set_secret shop/key production
 set_secret shop/other common
 manifest a true
 succeeds deploy -f "$work/app.yaml"
-branch
+branch --allow-outside
 manifest a false
 succeeds deploy -f "$work/app.yaml"
 append shop.test production

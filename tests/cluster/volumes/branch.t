@@ -60,7 +60,7 @@ branches() {
 	append "$ns.test" one && append "$ns.test" file files
 	engine_image "app:$ns" later
 	echo newer | ctl secret set "$ns/password" >"$work/out" 2>&1
-	succeeds branch "$ns" "$new" --host "$ns.test=$new.test" --host "web.$ns.test=web.$new.test" --replicas 1 --yes
+	succeeds branch "$ns" "$new" --host "$ns.test=$new.test" --host "web.$ns.test=web.$new.test" --replicas 1 --allow-outside --yes
 	said "host shop.$ns.test of service web.*published port $port.*estimated pause of namespace $ns"
 	has_lines "$new.test" one && has_lines "$new.test" file files
 	shows "$new.test" /file/etc/version first
@@ -83,7 +83,7 @@ branches() {
 branches_again() {
 	succeeds operator add "ci$driver" --namespaces "$new,sub" --file "$work/ci$port-$shape.conf"
 	echo own | ctl secret set sub/other >"$work/out" 2>&1 && echo word | ctl secret set "$new/other" >"$work/out" 2>&1
-	ployzctl --context "$work/ci$port-$shape.conf" branch "$new" sub --host "$new.test=sub.test" --yes >"$work/out" 2>&1 ||
+	ployzctl --context "$work/ci$port-$shape.conf" branch "$new" sub --host "$new.test=sub.test" --allow-outside --yes >"$work/out" 2>&1 ||
 		wrong 'an operator with both scopes cannot branch'
 	said 'secret sub/other exists, and is used instead'
 	shows sub.test /env/PASSWORD word

@@ -141,7 +141,7 @@ echo 'ann sesame' >"$work/passwords"
 run ployzctl branch app pr --host '*=pr.test' --auth "$work/passwords" --yes
 like "$code $err" '^2 .*line 1 is not of the form' 'a wrong file of passwords is refused'
 echo ann:sesame >"$work/passwords"
-ok 'a preview is made' ployzctl branch app pr --host '*=pr.test' --auth "$work/passwords" --expire 45s --yes
+ok 'a preview is made' ployzctl branch app pr --host '*=pr.test' --auth "$work/passwords" --no-tls --expire 45s --yes
 ok 'it asks for the password' within 30 asks_password
 like "$(ployzctl ns ls)" "^pr .* app +$(date_of pr | cut -c 1-16)Z" '`ns ls` has its date'
 ok 'it has a branch' ployzctl branch pr child --yes
@@ -158,9 +158,11 @@ ok 'it is removed with its volumes' within 150 is_gone pr
 release b 'exit 1'
 sed -i '/ports:/d' compose.yaml
 run ployzctl deploy --namespace pr
-like "$code $err" '^warning: branch pr has been removed' 'a deploy to its name warns, and fails'
+like "$code $err" '^6 .*it is a removed branch' 'a deploy to its name is refused'
+run ployzctl deploy --namespace pr --not-a-copy
+like "$code $err" 'failed before the commit' 'with the option, it runs, and fails'
 sed -i 's/exit 1/true/g' compose.yaml
-ok 'the next one succeeds' ployzctl deploy --namespace pr
+ok 'the next one succeeds' ployzctl deploy --namespace pr --not-a-copy
 is "$(ployzctl --json ns show pr | jq .lineage)" null '  and makes no branch'
 ok 'another preview is made and removed' sh -c 'ployzctl branch app old --expire 1h --yes && ployzctl ns rm old --volumes --yes'
 ok 'a volume is imported under its name' ployzctl volume import old/data -f "$work/app" --on m1

@@ -88,8 +88,10 @@ static void add_entry(struct store_read *read, const struct cluster *cluster, ui
 {
 	const struct cluster_entry *entry = sequence ? &cluster->log[sequence - 1] : NULL;
 
-	if (entry)
-		read_add(read, entry->subject, sequence, entry->text, strlen(entry->text));
+	if (!entry)
+		return;
+	read_add(read, entry->subject, sequence, entry->text, strlen(entry->text));
+	read->entries[read->n_entries - 1].time_usec = cluster->now_usec;
 }
 
 static void read_last(struct store_read *read, _unused_ const char *stream, const char *subject)

@@ -39,7 +39,8 @@ struct cluster {
 	bool exits;   /* leased exits before the commit */
 	bool retires; /* an instance that may outlast its deploy does so */
 	struct cluster_passes passes;
-	size_t n_dropped; /* a history omits this many of the first entries */
+	uint64_t now_usec; /* the store's time of every entry */
+	size_t n_dropped;  /* a history omits this many of the first entries */
 };
 struct cluster_result {
 	bool ran[PHASE_COUNT]; /* the phase has sent, read, written or waited */

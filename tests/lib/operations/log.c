@@ -1,6 +1,8 @@
 /* Keeps the log of the cluster that grants every request. */
 #include "tests/lib/operations/cluster.h"
 
+#include "lib/bus/head-decode.h"
+
 uint64_t cluster_append(struct cluster *cluster, const char *stream, const char *subject,
 			const char *text)
 {
@@ -8,8 +10,7 @@ uint64_t cluster_append(struct cluster *cluster, const char *stream, const char 
 
 	*entry = (struct cluster_entry){ stream, xstrdup(subject), xstrdup(text), NULL };
 	if (subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL))
-		codec_parse(&head_schema, text, strlen(text), CODEC_STRICT, (void **)&entry->head,
-			    NULL);
+		head_decode(subject, text, strlen(text), &entry->head, NULL);
 	return cluster->n_log;
 }
 

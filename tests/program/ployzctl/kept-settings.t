@@ -125,7 +125,8 @@ says 'and keeps the value' '0 .*[ "]DB"?: "?sandbox' ns manifest pr
 manifest pr api
 says 'a renamed service is reported' '1 .*web/DB. of the branch has no effect.*branch shop pr --env DB=VALUE' plan -f m.yaml --namespace pr
 ok 'the first step works' ployzctl ns rm pr --volumes --yes
-says 'the name is then free, with a warning' '1 .*does not get the variables' plan -f m.yaml
+says 'its name is refused' '6 .*it is a removed branch' plan -f m.yaml
+says 'or else free, with a warning' '1 .*does not get the variables' plan -f m.yaml --not-a-copy
 ok 'the second step works' ployzctl branch shop pr --volumes fresh --env DB=sandbox --yes
 says 'and the third' '0 ' deploy -f m.yaml --namespace pr --yes
 unlike "$err$(ployzctl ns manifest pr)" 'no effect|production' 'the renamed service has the variable'

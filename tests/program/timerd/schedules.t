@@ -13,9 +13,10 @@ deploy_service() { # deploy_service NAMESPACE SERVICE
 	echo "{namespace: $1, services: {$2: {image: any, ready: {running: 1ms}, stop_grace: 10ms}}}" >"$work/next.yaml"
 	deploy "$work/next.yaml" --yes
 }
-deploy_job() { # deploy_job NAMESPACE SCHEDULE
+deploy_job() { # deploy_job NAMESPACE SCHEDULE [OPTION]
 	echo "{namespace: $1, services: {report: {image: any, schedule: $2, stop_grace: 10ms}}}" >"$work/next.yaml"
-	deploy "$work/next.yaml"
+	shift 2
+	must ctl deploy -f "$work/next.yaml" "$@"
 }
 paused() { # paused SCHEDULE: prints true or false.
 	ctl --json schedule show "$1" | sed -n 's/.*"paused":\([a-z]*\).*/\1/p'
@@ -160,7 +161,7 @@ must ctl branch night stage --yes
 must ctl schedule resume stage/report
 is "$(paused stage/report)" false 'the job of a branch is resumed'
 must ctl ns rm stage --yes
-deploy_job stage "'0 5 29 2 *'"
+deploy_job stage "'0 5 29 2 *'" --not-a-copy
 must ctl rollback stage --to 1
 is "$(paused stage/report)" true 'a rollback to the removed branch pauses it'
 must ctl restart stage

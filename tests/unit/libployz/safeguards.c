@@ -127,6 +127,61 @@ static void test_heads(void)
 	ok(!expiry_usec(&(struct head){ .n_services = 1 }), "no other namespace expires");
 }
 
+#define BRANCH "'lineage':{'source':'shop'}"
+#define RUNS "'services':[{'name':'web'}]"
+#define DATA "'volumes':[{'name':'data','machine':'m1'}]"
+#define INTERNAL "'internal':true"
+#define NOT_A_COPY "'not_a_copy':true"
+#define RECOVER "'verb':'offsite-restore'"
+
+static void test_names(void)
+{
+	static const struct {
+		const char *name, *head, *request, *expected;
+	} rows[] = {
+		{ "an ordinary namespace", RUNS, "", "open -" },
+		{ "it accepts --not-a-copy", RUNS, NOT_A_COPY, "open -" },
+		{ "a branch", BRANCH "," RUNS, "", "open -" },
+		{ "it refuses --not-a-copy", BRANCH "," RUNS, NOT_A_COPY, "refused" },
+		{ "so do its volumes", BRANCH "," DATA, NOT_A_COPY, "refused" },
+		{ "which stay a branch", BRANCH "," DATA, "", "open shop" },
+		{ "a removed branch", BRANCH, "", "refused" },
+		{ "with --not-a-copy", BRANCH, NOT_A_COPY, "open -" },
+		{ "a rollback of its removal", BRANCH, "'verb':'rollback'", "open shop" },
+		{ "a new branch of its name", BRANCH, "'lineage':{'source':'blog'}", "open blog" },
+		{ "a recovery under its name", BRANCH, RECOVER, "open -" },
+		{ "a failed branch", "'copy_of':'shop'", "", "refused" },
+		{ "with the volumes that it has left", "'copy_of':'shop'," DATA, "", "refused" },
+		{ "with --not-a-copy", "'copy_of':'shop'," DATA, NOT_A_COPY, "open -" },
+		{ "a drill", DATA, RECOVER "," INTERNAL, "internal -" },
+		{ "it must not isolate production", RUNS, RECOVER "," INTERNAL, "refused" },
+		{ "a deploy keeps it", INTERNAL "," RUNS, "", "internal -" },
+		{ "so does a restore", INTERNAL "," RUNS, RECOVER, "internal -" },
+		{ "its services refuse --not-a-copy", INTERNAL "," RUNS, NOT_A_COPY, "refused" },
+		{ "its volumes keep it", INTERNAL "," DATA, "", "internal -" },
+		{ "until --not-a-copy", INTERNAL "," DATA, NOT_A_COPY, "open -" },
+		{ "or a recovery", INTERNAL "," DATA, RECOVER, "open -" },
+		{ "a removed drill", INTERNAL, "", "refused" },
+		{ "a rollback of its removal", INTERNAL, "'verb':'rollback'", "internal -" },
+		{ "a branch with its name", INTERNAL, BRANCH, "open shop" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(head_freep) struct head *head =
+			parsed(&head_schema, "{'namespace':'pr',%s}", rows[i].head);
+		_cleanup_(deploy_request_freep) struct deploy_request *request =
+			parsed(&deploy_request_schema, "{'deploy':'d1'%s%s}",
+			       *rows[i].request ? "," : "", rows[i].request);
+		_cleanup_free_ char *text = xasprintf(
+			"%s %s", safeguards_next_internal(head, request) ? "internal" : "open",
+			safeguards_next_copy_of(head, request) ?: "-");
+
+		is(safeguards_check_name(head, request, nullptr) < 0 ? "refused" : text,
+		   rows[i].expected, rows[i].name);
+	}
+	ok(safeguards_is_internal(&(struct head){ .internal = true }), "a drill is isolated");
+}
+
 static void test_dates(void)
 {
 	static const struct {
@@ -143,9 +198,9 @@ static void test_dates(void)
 			parsed(&lineage_schema, "{'source':'shop','expire':'24h'}");
 
 		lineage->expires = xstrdup(rows[i].before);
-		expiry_commit(lineage, rows[i].verb, NOON);
+		expiry_commit(lineage, rows[i].verb, NOON, 0);
 		is(lineage->expires, rows[i].after, rows[i].verb);
-		expiry_commit(lineage, VERB_DEPLOY, NOON);
+		expiry_commit(lineage, VERB_DEPLOY, NOON, 0);
 		is(lineage->expires, rows[i].after ? LATER : NULL, "  and the next deploy");
 	}
 }
@@ -171,6 +226,7 @@ int main(void)
 	test_refusals();
 	test_routes();
 	test_heads();
+	test_names();
 	test_dates();
 	test_scopes();
 	return tap_done();

@@ -446,11 +446,12 @@ static void made_again(void)
 {
 	begin_branch();
 	remove_namespace("pr", false);
-	refuses("deploy --namespace pr", EXIT_FAILED, "it is a removed branch");
+	refuses("deploy --namespace pr", EXIT_FAILED, "deploy with --not-a-copy");
+	refuses("deploy --namespace pr --not-a-copy", EXIT_FAILED, "values in place of its own");
 	secret_copies_remove(&(struct ployzctl){ .machine = "m1" }, "pr");
 	refuses("branch shop pr --copy-secrets", EXIT_FAILED, "had an env file");
 	refuses("branch shop pr --env-file own.env", EXIT_FAILED, "file had its own value");
-	changes_nothing("deploy --namespace pr --dry-run", EXIT_DONE);
+	changes_nothing("deploy --namespace pr --not-a-copy --dry-run", EXIT_DONE);
 	prints("does not get the env file of the removed branch");
 
 	set_secret("pr/compose-secret-file", "own-file");
@@ -460,6 +461,41 @@ static void made_again(void)
 	remove_namespace("pr", true);
 	should("branch shop pr --reset-env --copy-secrets");
 	runs_with("pr", PRODUCTION("info"));
+	cluster_end();
+}
+
+static void name_of_removed_branch(void)
+{
+	begin_shop();
+	should("branch shop pr");
+	refuses("deploy --namespace pr --not-a-copy", EXIT_FAILED, "is still a copy");
+	remove_namespace("pr", true);
+	write_file("pr.yaml", "namespace: pr\nservices: {web: {image: 'site:1'}}\n");
+	refuses("deploy --namespace pr", EXIT_FAILED, "`ployzctl branch shop pr`");
+	refuses("plan --namespace pr", EXIT_FAILED, "it is a removed branch");
+	refuses("deploy -f pr.yaml", EXIT_FAILED, "it is a removed branch");
+	unlink(".env");
+	refuses("deploy --namespace pr", EXIT_FAILED, "it is a removed branch");
+	should("deploy -f pr.yaml --not-a-copy");
+	check_part(cluster.last_request, "\"not_a_copy\":true", true, "the request");
+	cluster_end();
+}
+
+static void outside(void)
+{
+	begin_shop();
+	should("branch shop closed");
+	check_part(cluster.last_request, "\"internal\":true", true, "the request");
+	omits("reaches the outside");
+	refuses("branch closed pr --allow-outside", EXIT_FAILED, "or copy shop instead");
+	refuses("branch shop pr --allow-outside --internal", EXIT_USAGE, "only one of them");
+	should("branch shop open --allow-outside --env HOST=test.db");
+	check_part(cluster.last_request, "\"internal\"", false, "the request");
+	prints("open reaches the outside with these secrets of shop: KEY, ");
+	prints("secret compose-secret-file");
+	should("deploy --namespace open");
+	should("branch open second");
+	check_part(cluster.last_request, "\"internal\":true", true, "the request");
 	cluster_end();
 }
 
@@ -647,6 +683,8 @@ int main(void)
 	record_of_another_revision();
 	mounted_env_file();
 	made_again();
+	name_of_removed_branch();
+	outside();
 	name_of_another_branch();
 	deployed_values();
 	own_secret_without_effect();

@@ -452,6 +452,33 @@ static void decide_exit(const struct words *options, const char *const *input,
 		restoration_exit_code(all, strlen(input[1]), (int)word_number(options, "code", 0)));
 }
 
+static const struct row isolation_rows[] = {
+	{ "a recovery is open", { "" }, "open" },
+	{ "a drill is not", { "option" }, "internal" },
+	{ "its services stay internal", { "was runs" }, "internal" },
+	{ "so it does in the restore of a volume", { "was volume=data" }, "internal" },
+	{ "without services, a recovery opens it", { "was" }, "open" },
+	{ "a branch has its lineage", { "as=old copy sent" }, "open" },
+	{ "a copy that cannot have one is isolated", { "as=old copy" }, "internal" },
+	{ "but not the later namespace of a branch's name", { "copy" }, "open" },
+};
+
+static void decide_isolation(const struct words *options, const char *const *,
+			     struct strbuf *result)
+{
+	const struct restoration given = {
+		.saved = &(struct saved_namespace){ .head = &(struct head){ .ns = "shop" } },
+		.ns = word(options, "as") ?: "shop",
+		.volume = word(options, "volume"),
+		.head = &(struct head){ .internal = word(options, "was"),
+					.n_services = !!word(options, "runs") },
+		.lineage = &(struct lineage){ .internal = word(options, "copy") },
+		.internal = word(options, "option"),
+	};
+
+	put(result, restoration_isolates(&given, word(options, "sent")) ? "internal" : "open");
+}
+
 int main(void)
 {
 	ROWS_CHECK(companion_rows, decide_companion);
@@ -467,6 +494,7 @@ int main(void)
 	ROWS_CHECK(namesake_rows, decide_namesake);
 	ROWS_CHECK(continue_rows, decide_continue);
 	ROWS_CHECK(existing_rows, decide_existing);
+	ROWS_CHECK(isolation_rows, decide_isolation);
 	ROWS_CHECK(exit_rows, decide_exit);
 	return tap_done();
 }
