@@ -576,15 +576,30 @@ static struct process *process_new(struct bus_call *call, const struct control *
 	return process;
 }
 
+/* Returns false after failing the call. */
+static bool take_probe(struct bus_call *call, const struct control *control,
+		       struct attach_command *command)
+{
+	command->command = (char **)prober_command(control->prober);
+	if (!command->command)
+		bus_call_failf(call, FAILURE_NOT_FOUND, nullptr,
+			       "cannot run the health check of %s: it has no command",
+			       command->target.instance);
+	return command->command;
+}
+
 /* The arguments are not logged, because they may hold a password. */
 void process_serve(struct bus_call *call, void *request, void *userdata)
 {
-	const struct attach_command *command = request;
+	struct attach_command asked = *(const struct attach_command *)request;
+	const struct attach_command *command = &asked;
 	const bool spawns = bus_call_subject(call) == SUBJECT_AGENT_SPAWN;
 	const struct control *control = target_find(
 		userdata, call, spawns ? "create a container like" : "run a command in", !spawns);
-	struct process *process = control ? process_new(call, control, command, spawns) : NULL;
+	struct process *process = NULL;
 
+	if (control && (!asked.probe || take_probe(call, control, &asked)))
+		process = process_new(call, control, command, spawns);
 	if (!process)
 		return;
 	if (command->volumes == ATTACH_VOLUMES_UNSET)

@@ -102,6 +102,8 @@ void prober_use_hung(struct prober *prober, void (*fn)(uint64_t silent_usec, voi
 void prober_set_frozen(struct prober *prober, bool frozen);
 /* How long the probes have been failing, without freezes and waits for the engine. */
 uint64_t prober_failing_usec(const struct prober *prober);
+/* Returns the command of the probe (borrowed), which may be the image's, or NULL. */
+char *const *prober_command(const struct prober *prober);
 bool prober_timed_out(const struct prober *prober); /* about the last probe */
 void prober_reset_failing(struct prober *prober);
 void prober_free(struct prober *prober);

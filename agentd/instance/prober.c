@@ -420,7 +420,7 @@ static void on_http(const struct http_answer *answer, void *userdata)
 
 static void try_http(struct prober *prober)
 {
-	_cleanup_free_ char *path = http_escape(prober->ready.http->path, "/%?&=+,;:@!$'()*");
+	_cleanup_free_ char *path = http_escape(prober->ready.http->path, READY_PATH_BYTES);
 	_cleanup_free_ char *url = xasprintf(
 		"http://%s:%d%s", prober->address ? prober->address : "", port_of(prober), path);
 	const char *host = prober->ready.http->host;
@@ -631,6 +631,11 @@ void prober_use_image(struct prober *prober, const struct instance *fact)
 	prober->fact = fact;
 	prober->needs_image = true;
 	timer_arm(prober->due, 0);
+}
+
+char *const *prober_command(const struct prober *prober)
+{
+	return prober ? prober->ready.exec : NULL;
 }
 
 void prober_use_expected(struct prober *prober, struct port_checks *expected,

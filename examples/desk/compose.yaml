@@ -6,6 +6,7 @@ x-app: &app
   restart: unless-stopped
   environment:
     SECRET_KEY: ${SECRET_KEY:?}
+    DESK_PASSWORD: ${DESK_PASSWORD:?}
     DATABASE_HOST: db
     DATABASE_PASSWORD: ${DB_PASSWORD:?}
     BROKER_URL: redis://redis:6379/0
@@ -26,6 +27,7 @@ services:
       retries: 3
     x-ployz:
       pre_deploy: {command: [python, manage.py, migrate]}
+      rehearsal_test: {command: [python, smoke.py]}
 
   worker:
     <<: *app

@@ -40,10 +40,11 @@ jobs:
           printenv HOSTS | xargs ~/.local/bin/ployzctl context add prod --from ~/ci.conf
           ~/.local/bin/ployzctl context use prod
 
+      # A release that cannot be rehearsed is deployed, because it may be the fix for a broken production.
       - name: Deploy
         if: github.event_name == 'push'
         run: |
-          ployzctl deploy
+          ployzctl deploy --rehearse --accept-unrehearsed
 
       - name: Preview
         if: github.event_name == 'pull_request' && github.event.action != 'closed'
@@ -53,7 +54,7 @@ jobs:
           printenv LOGINS >~/logins
           ployzctl ns ls | grep -q "^$PREVIEW " ||
             ployzctl branch shop "$PREVIEW" --host "shop.example.com=$PREVIEW.preview.example.com" \
-              --replicas 1 --internal --auth ~/logins --tls --expire 7d --yes
+              --replicas 1 --auth ~/logins --expire 7d --yes
           ployzctl deploy --namespace "$PREVIEW"
 
       - name: Remove the preview

@@ -1,6 +1,6 @@
 /* load: sends HTTP requests at a steady rate, and counts the results.
  *
- *   load [-k KEPT] [-n NEW] [-r RATE] [-s SECONDS] [-H HOST] ADDRESS:PORT [PATH]
+ *   load [-k KEPT] [-n NEW] [-r RATE] [-s SECONDS] [-H HOST] [-C COOKIE] ADDRESS:PORT [PATH]
  *
  * KEPT connections are kept alive, NEW threads open one for each request; each of them sends RATE
  * requests per second. Ends after SECONDS, or at TERM or INT, with a summary line; the first
@@ -223,7 +223,7 @@ static void report(void)
 
 static void usage(void)
 {
-	fputs("usage: load [-k KEPT] [-n NEW] [-r RATE] [-s SECONDS] [-H HOST] ADDRESS:PORT "
+	fputs("usage: load [-k KEPT] [-n NEW] [-r RATE] [-s SECONDS] [-H HOST] [-C COOKIE] ADDRESS:PORT "
 	      "[PATH]\n",
 	      stderr);
 	exit(2);
@@ -234,11 +234,11 @@ int main(int argc, char **argv)
 	long kept = 2, fresh = 2, rate = 100, seconds = 0, option;
 	struct timespec *limit = NULL, end_after = { 0, 0 };
 	struct asker *askers;
-	const char *host;
+	const char *host, *cookie = NULL;
 	sigset_t signals;
 
 	host = NULL;
-	while ((option = getopt(argc, argv, "k:n:r:s:H:")) != -1)
+	while ((option = getopt(argc, argv, "k:n:r:s:H:C:")) != -1)
 		switch (option) {
 		case 'k':
 			kept = strtol(optarg, NULL, 10);
@@ -255,6 +255,9 @@ int main(int argc, char **argv)
 		case 'H':
 			host = optarg;
 			break;
+		case 'C':
+			cookie = optarg;
+			break;
 		default:
 			usage();
 		}
@@ -264,8 +267,9 @@ int main(int argc, char **argv)
 	if (!target_parse(argv[optind], &target))
 		usage();
 	interval_us = 1000000 / rate;
-	snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n",
-		 optind + 1 < argc ? argv[optind + 1] : "/", host ? host : argv[optind]);
+	snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\nHost: %s%s%s\r\n\r\n",
+		 optind + 1 < argc ? argv[optind + 1] : "/", host ? host : argv[optind],
+		 cookie ? "\r\nCookie: " : "", cookie ? cookie : "");
 
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGTERM);

@@ -2,6 +2,7 @@
 import os
 
 SECRET_KEY = os.environ["SECRET_KEY"]
+DESK_PASSWORD = os.environ["DESK_PASSWORD"]
 ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "*").split(",")
 INSTALLED_APPS = ["tickets"]
 ROOT_URLCONF = "desk.urls"

@@ -5,6 +5,7 @@ from tickets import views
 
 urlpatterns = [
     path("", views.index, name="index"),
+    path("tickets", views.tickets, name="tickets"),
     path("tickets/<int:ticket_id>/attachment", views.attachment, name="attachment"),
     path("tickets.json", views.export),
     path("health", views.health),

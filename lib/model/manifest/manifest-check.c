@@ -268,6 +268,7 @@ static void check_job(struct check *c, const struct service *s)
 		{ s->once, "once", "is not run by a deploy" },
 		{ s->may_finish, "may_finish", "is not run by a deploy" },
 		{ s->pre_deploy, "pre_deploy", "is not run by a deploy" },
+		{ s->rehearsal_test, "rehearsal_test", "does not run in a rehearsal" },
 		{ s->replace_with, "replace_with", "resolves names in each run" },
 		{ s->follow_addresses, "follow_addresses", "resolves names in each run" },
 	};
@@ -277,6 +278,9 @@ static void check_job(struct check *c, const struct service *s)
 			refuse(c, AT(s, "%s", keys[i].key),
 			       "a service with `schedule` %s; omit `%s` or `schedule`",
 			       keys[i].reason, keys[i].key);
+	if (s->once && s->rehearsal_test)
+		refuse(c, AT_KEY(s, "rehearsal_test"),
+		       "needs a running replica; give the key to a service without `once`");
 }
 
 struct checked_service {

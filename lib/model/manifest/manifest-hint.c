@@ -110,6 +110,7 @@ static const struct hint shapes[] = {
 	{ SERVICE "depends_on",
 	  "write `depends_on: [db]`; a deploy waits until the listed services are ready" },
 	{ SERVICE "pre_deploy", "write `pre_deploy: {command: [/bin/migrate]}`" },
+	{ SERVICE "rehearsal_test", "write `rehearsal_test: {command: [/bin/smoke-test]}`" },
 	{ SERVICE "schedule", "write `schedule: \"0 3 * * *\"` or `schedule: {every: 5m}`" },
 	{ NULL, NULL },
 };
@@ -154,7 +155,7 @@ static json_t *reshaped(const json_t *value, const char *path)
 	const char *text =
 		json_string_length(value) > COMMAND_MAX ? "..." : json_string_value(value);
 
-	if (text && matches(SERVICE "(command|ready/exec|pre_deploy/command)", path))
+	if (text && matches(SERVICE "(command|ready/exec|(pre_deploy|rehearsal_test)/command)", path))
 		return json_pack("[sss]", "/bin/sh", "-c", text);
 	/* Do not wrap a bare program name in a shell, because the shell would not pass `command` to
 	 * the program. */

@@ -338,6 +338,15 @@ static const struct codec_field pre_deploy_fields[] = {
 };
 const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
 
+static const struct codec_field rehearsal_test_fields[] = {
+	FIELD(struct rehearsal_test, command, CODEC_STRV, .flags = CODEC_REQUIRED,
+	      .note = "it runs in a replica, and passes if it exits with 0"),
+	FIELD(struct rehearsal_test, timeout, CODEC_DURATION, .min = SECOND, .max = DAY,
+	      .initial = 5 * MINUTE, .note = "time limit of one run"),
+	FIELD_END,
+};
+const struct codec_schema rehearsal_test_schema = SCHEMA(rehearsal_test);
+
 static int check_times(const void *object, struct failure *failure)
 {
 	return times_schema.check(&((const struct job_schedule *)object)->times, failure);
@@ -435,6 +444,9 @@ static const struct codec_field service_fields[] = {
 	      .note = "what the next translation of the Compose project compares; no effect"),
 	FIELD(struct service, backup_exclude, CODEC_STRV, .flags = CODEC_OMIT | CODEC_NEW,
 	      .note = "paths outside volumes without which an off-site backup is complete"),
+	FIELD(struct service, rehearsal_test, CODEC_POINTER, .schema = &rehearsal_test_schema,
+	      .flags = CODEC_OMIT | CODEC_NEW,
+	      .note = "a command that tests the application in a rehearsal"),
 	FIELD_END,
 };
 const struct codec_schema service_schema =
@@ -748,6 +760,7 @@ static char *const not_the_container[] = {
 	"after_commit",
 	"remembered",
 	"backup_exclude",
+	"rehearsal_test",
 	NULL,
 };
 

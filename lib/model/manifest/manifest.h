@@ -25,6 +25,7 @@
 /* Limit for the start period and for the timeout of an image's HEALTHCHECK. */
 #define READY_IMAGE_MAX_USEC (1800 * 1000000ull)
 #define READY_PERIOD_MAX_USEC (86400 * 1000000ull) /* for `ready.start_period` */
+#define READY_PATH_BYTES "/%?&=+,;:@!$'()*" /* are not escaped in `ready.http.path` */
 #define REPLICAS_MAX 1000
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
@@ -157,6 +158,10 @@ struct pre_deploy {
 	uint64_t timeout; /* µs */
 	bool with_entrypoint;
 };
+struct rehearsal_test {
+	char **command;
+	uint64_t timeout; /* µs */
+};
 struct job_schedule {
 	struct times times;
 	uint64_t timeout; /* of one run, in µs */
@@ -226,6 +231,7 @@ struct service {
 	bool after_commit;	       /* its process needs the namespace's routes when it starts */
 	struct pairs file_owners;      /* see file-owners.h */
 	char **backup_exclude;	       /* see outside_is_declined() */
+	struct rehearsal_test *rehearsal_test; /* may be NULL */
 	struct pairs remembered; /* what the translator of Compose files needs the next time */
 	json_t *unknown;
 };
@@ -287,6 +293,7 @@ DEFINE_MODEL(mount);
 DEFINE_MODEL(port);
 DEFINE_MODEL(pre_deploy);
 DEFINE_MODEL(publish);
+DEFINE_MODEL(rehearsal_test);
 DEFINE_MODEL(route_spec);
 DEFINE_MODEL(placement);
 DEFINE_MODEL(service);

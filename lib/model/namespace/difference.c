@@ -46,10 +46,17 @@ struct comparison {
 static bool is_confidential(const struct comparison *c, const char *field, const json_t *value)
 {
 	static const char *const patterns[] = {
-		"env.*",	"files.*",	   "labels.*",
-		"command",	"entrypoint",	   "pre_deploy.command",
-		"ready.exec",	"ready.http.path", "routes*.redirect",
+		"env.*",
+		"files.*",
+		"labels.*",
+		"command",
+		"entrypoint",
+		"pre_deploy.command",
+		"ready.exec",
+		"ready.http.path",
+		"routes*.redirect",
 		"routes*.auth",
+		"rehearsal_test.command",
 	};
 
 	if (c->form == DIFF_PLAN && str_starts(field, "branch_env"))

@@ -23,6 +23,9 @@ static const struct codec_field attach_command_fields[] = {
 	FIELD(struct attach_command, input, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, terminal, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct attach_command, with_entrypoint, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct attach_command, probe, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "run the command of the instance's health check instead; refused without "
+		      "one"),
 	FIELD(struct attach_command, volumes, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = volumes_names,
 	      .note = "of a new container; unset: none for a schedule, and otherwise guarded"),

@@ -51,6 +51,7 @@ struct attach_command { /* agentd.exec, agentd.spawn */
 	bool input;
 	bool terminal;
 	bool with_entrypoint;
+	bool probe; /* the command of the instance's health check replaces `command` */
 	enum attach_volumes volumes;
 	int64_t rows, columns;
 };

@@ -14,6 +14,7 @@ struct project_options {
 	bool accept_neighbours, accept_hidden_data, not_a_copy;
 	char *watch;
 	bool rollback, rehearse;
+	struct rehearsal_consent accepts;
 };
 
 #define OPTION(key, type, member, argument, help) \
@@ -53,6 +54,11 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 #define NOT_A_COPY_OPTION                                   \
 	OPTION("not-a-copy", CONFIG_BOOL, not_a_copy, NULL, \
 	       "make an ordinary namespace under the name of a removed branch")
+#define REHEARSAL_OPTIONS                                                                  \
+	OPTION("accept-broken-old-code", CONFIG_BOOL, accepts.broken_old_code, NULL,       \
+	       "with --rehearse, accept that the old code fails on the new schema"),       \
+		OPTION("accept-slow-migration", CONFIG_BOOL, accepts.slow_migration, NULL, \
+		       "with --rehearse, accept that requests may wait for more than 5 s")
 static const struct config_row plan_rows[] = {
 	FILE_OPTIONS,
 	NO_BUILD_OPTION,
@@ -62,6 +68,7 @@ static const struct config_row plan_rows[] = {
 	NOT_A_COPY_OPTION,
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
 	       "also build the release, and try it on an isolated copy of the data"),
+	REHEARSAL_OPTIONS,
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	OPTION_VERBOSE("print every note, and the settings as the manifest has them"),
@@ -90,6 +97,9 @@ static const struct config_row deploy_rows[] = {
 	  -1, INT64_MAX },
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
 	       "first try the release on an isolated copy of the data"),
+	REHEARSAL_OPTIONS,
+	OPTION("accept-unrehearsed", CONFIG_BOOL, accepts.unrehearsed, NULL,
+	       "with --rehearse, deploy also if the release cannot be rehearsed"),
 	OPTION("watch", CONFIG_STRING, watch, "DURATION",
 	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
 	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
@@ -193,6 +203,7 @@ static int read_project(struct project *project, const struct project_options *o
 
 	project->keeps_data = !options->accept_hidden_data;
 	project->not_a_copy = options->not_a_copy;
+	project->rehearsal.accepts = options->accepts;
 	project->takeover.is_requested = options->take_over;
 	project->takeover.is_declined = options->no_take_over;
 	project->takeover.accepts_variables = options->files.accepts_variables;

@@ -35,6 +35,7 @@ int rehearsing_run(const struct project *project, rehearse_fn rehearse,
 	order->plan = task.plan;
 	code = rehearse(project->ctl, order);
 	order->plan = NULL;
-	*ret_sequence = task.plan->sequence;
+	if (!order->is_skipped)
+		*ret_sequence = task.plan->sequence;
 	return code;
 }

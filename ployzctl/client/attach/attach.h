@@ -7,6 +7,7 @@
 #ifndef PLOYZ_PLOYZCTL_ATTACH_H
 #define PLOYZ_PLOYZCTL_ATTACH_H
 
+#include "lib/base/frames.h"
 #include "lib/model/transfer/attach.h"
 #include "ployzctl/core/core.h"
 
@@ -75,6 +76,38 @@ void channel_measure(struct attach_command *command);
  * signal that has ended the stream, or a negative errno. `failure` may be set in the first case
  * too. */
 int channel_run(int socket, const struct channel_options *options, struct failure *failure);
+/* Returns the exit code in a FRAME_RESULT, or a negative errno. `failure` is set as above. */
+int channel_result(const struct frame *frame, struct failure *failure);
+/* Sets the failure of a stream that ends without a result, and returns a negative errno. */
+int channel_lost(const char *why, struct failure *failure);
+
+/* --- check.c: a command in a replica, or a request to it, that runs during other blocking calls */
+
+/* All zero at the start. It must keep its address while it runs. */
+struct replica_check {
+	struct check_stream *stream; /* NULL: it has ended, and the other members are its result */
+	int64_t status; /* the exit code, or the status of the response; -1: there is none */
+	bool timed_out;
+	uint64_t took_usec;
+	struct strbuf output;	/* the end of the command's output */
+	struct failure failure; /* of agentd, or of the connection to it */
+};
+struct check_order {
+	const char *ns;
+	const struct slot *slot;
+	uint64_t timeout_usec;
+	char **command; /* NULL: the check is a request */
+	bool probe;	/* as in struct attach_command */
+	int64_t port;
+	const char *host, *path;
+};
+/* Replaces an earlier run. Returns false, with `check->failure`, if agentd has not accepted it. */
+bool check_start(struct ployzctl *ctl, const struct check_order *order,
+		 struct replica_check *check);
+/* Returns 0, or -EINTR. */
+int check_await(struct ployzctl *ctl, const struct replica_check *check);
+/* Ends a command that is still running. */
+void check_clear(struct replica_check *check);
 
 /* --- page.c */
 

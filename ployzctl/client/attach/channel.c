@@ -84,10 +84,15 @@ static void fail_locally(struct channel *channel, const char *action)
 			    "cannot %s: %s", action, strerror(errno));
 }
 
+int channel_lost(const char *why, struct failure *failure)
+{
+	return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
+			   "cannot get the result from agentd: %s", why);
+}
+
 static void lose(struct channel *channel, const char *why)
 {
-	channel->result = failure_set(channel->failure, FAILURE_UNREACHABLE, NEXT_STATUS,
-				      "cannot get the result from agentd: %s", why);
+	channel->result = channel_lost(why, channel->failure);
 }
 
 /* --- from agentd */
@@ -118,19 +123,17 @@ static bool write_frame(struct channel *channel, int fd, const struct frame *fra
 	return true;
 }
 
-static void take_result(struct channel *channel, const struct frame *frame)
+int channel_result(const struct frame *frame, struct failure *failure)
 {
 	_cleanup_(attach_result_freep) struct attach_result *result = NULL;
 
 	if (codec_parse(&attach_result_schema, frame->data, frame->size, CODEC_LENIENT,
 			(void **)&result, NULL) < 0 ||
-	    (result->exit_code < 0 && !result->error)) {
-		lose(channel, "it is invalid");
-		return;
-	}
+	    (result->exit_code < 0 && !result->error))
+		return channel_lost("it is invalid", failure);
 	if (result->error)
-		error_to_failure(result->error, channel->failure);
-	channel->result = result->exit_code < 0 ? -EREMOTEIO : (int)result->exit_code;
+		error_to_failure(result->error, failure);
+	return result->exit_code < 0 ? -EREMOTEIO : (int)result->exit_code;
 }
 
 static void take_frames(struct channel *channel)
@@ -147,7 +150,7 @@ static void take_frames(struct channel *channel)
 		if (frame.kind == FRAME_CREDIT)
 			channel->credit += frame_number(&frame);
 		else if (frame.kind == FRAME_RESULT)
-			take_result(channel, &frame);
+			channel->result = channel_result(&frame, channel->failure);
 		frame_drop(&channel->received, &frame);
 	}
 	if (r < 0)

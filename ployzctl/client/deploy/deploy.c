@@ -235,6 +235,9 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.replan = task->replan,
 		.last = &task->last,
 		.absent = absent_machines(task),
+		.hides_failure = task->hides_failure,
+		.meanwhile = task->meanwhile,
+		.userdata = task->userdata,
 	};
 
 	if (!ctl->options.json)

@@ -195,6 +195,11 @@ struct follow_options {
 	/* Machines that were down before the deploy, or NULL. If only their clean-up is pending,
 	 * the caller reports that; see outcome_awaits(). Borrowed. */
 	char *const *absent;
+	bool hides_failure; /* the caller reports a deploy that has failed or was refused */
+	/* follow_submit() calls this again and again instead of waiting. It must make a short
+	 * blocking call. May be NULL. */
+	void (*meanwhile)(void *userdata);
+	void *userdata;
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
@@ -334,7 +339,9 @@ struct deploy_task {
 	size_t n_fills;
 	/* If set, it is called when the plan has passed, and returns like deploy_task_submit(). */
 	int (*before_submit)(void *userdata);
+	void (*meanwhile)(void *userdata); /* as in struct follow_options */
 	void *userdata;
+	bool hides_failure;	 /* likewise */
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
 	bool resets_env;	 /* it is meant to lose the variables of a removed branch */
 	/* If `approved` is set, the deploy is refused unless the namespace is at `plan_seq`.

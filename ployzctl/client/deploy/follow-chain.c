@@ -211,6 +211,8 @@ static int await_chain(struct ployzctl *ctl, const struct follow_options *option
 	if (ctl->ended)
 		return ctl->exit_code;
 	chain = follow_chain_submit_or_attach(ctl, options, on_result, &result);
+	while (options->meanwhile && !result.done && !ctl->ended)
+		options->meanwhile(options->userdata);
 	if (await_flag(ctl, &result.done) < 0)
 		result.code = ctl->exit_code;
 	else if (ret_record)

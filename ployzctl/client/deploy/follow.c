@@ -17,6 +17,7 @@ struct follow {
 	bool submitted;	       /* this process submitted the deploy */
 	bool in_doubt;	       /* this process submitted or cancelled the deploy */
 	bool report;	       /* print the outcome */
+	bool hides_failure;
 	bool verbose;
 	bool shared;
 	char *const *absent;
@@ -99,7 +100,10 @@ static void finish_record(struct follow *f, const struct deploy *ended)
 		live_collapse(f->live, record);
 		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
 	}
-	if (f->report && screen_is_step(f->ctl))
+	if (f->hides_failure && record->failure &&
+	    (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED))
+		code = EXIT_FAILED;
+	else if (f->report && screen_is_step(f->ctl))
 		code = outcome_report_brief(NULL, record, f->absent);
 	else if (f->report && (brief_is_wanted(f->ctl) || outcome_awaits(record, f->absent)))
 		code = outcome_report_brief(json ? stderr : stdout, record, f->absent);
@@ -572,6 +576,7 @@ struct follow *follow_submit_or_attach(struct ployzctl *ctl, const struct follow
 	f->in_doubt = f->submitted || options->begun || !options->report;
 	ctl->in_doubt |= f->in_doubt;
 	f->report = options->report;
+	f->hides_failure = options->hides_failure;
 	f->verbose = options->verbose;
 	f->shared = options->shared;
 	f->absent = options->absent;

@@ -4,12 +4,18 @@
 
 #include "ployzctl/client/deploy/deploy.h"
 
+/* The results despite which the deploy follows. */
+struct rehearsal_consent {
+	bool broken_old_code, slow_migration, unrehearsed;
+};
 struct rehearsal_order {
 	const struct values *values; /* has the new manifest; its new versions are not stored yet */
 	const struct plan *plan;     /* of that manifest, with the images that were built */
 	char **pull;		     /* as in struct deploy_request */
 	bool no_port_check;	     /* likewise */
 	bool deploys;		     /* a deploy follows, so the operator may be asked */
+	struct rehearsal_consent accepts;
+	bool is_skipped; /* a result: the deploy follows, although nothing has passed */
 	/* The result: the images that have passed, as in struct release. The caller frees both. */
 	struct pairs digests, references;
 };

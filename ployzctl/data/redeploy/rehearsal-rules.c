@@ -1,99 +1,58 @@
-/* Decides which data a rehearsal copies, what it runs, and what its deploys show (pure decision).
- */
+/* Decides what a rehearsal runs, and what its deploys and checks show (pure decision). */
 #include "ployzctl/data/redeploy/rehearsal.h"
 
-#include "lib/model/rules/ancestry.h"
 #include "lib/model/rules/http-port.h"
 #include "lib/model/rules/mounts.h"
 
-#define REHEARSAL_VARIABLE "PLOYZ_REHEARSAL"
-
-/* --- the data */
-
-/* A deploy takes its snapshots before its commands run, so an equal epoch is too old. */
-static bool follows_migrations(const struct head *head, const struct capture *capture)
-{
-	int64_t last = 0;
-
-	for (size_t i = 0; i < head->n_services; i++)
-		last = MAX2(last, head->services[i].ran_epoch);
-	/* Without a known migration, a service may migrate when it starts. */
-	return last ? capture->epoch > last : capture->revision >= head->revision;
-}
-
-static const struct inventory_item *find_standby(const struct inventory *inventory,
-						 const struct head *head, const char *volume,
-						 const char *machine)
-{
-	for (size_t i = 0; i < inventory->n_items; i++) {
-		const struct inventory_item *item = &inventory->items[i];
-		const struct capture *capture = item->copy ? item->copy->capture : NULL;
-
-		if (item->state == ITEM_STANDBY && streq(item->volume, volume) &&
-		    streq(item->machine, machine) && capture && capture->taken &&
-		    !capture->written && !capture->held && follows_migrations(head, capture) &&
-		    inventory_ancestry(item) == ANCESTRY_ANCESTOR)
-			return item;
-	}
-	return NULL;
-}
-
-static bool is_older(const struct inventory_item *a, const struct inventory_item *b)
-{
-	return a->copy->capture->epoch < b->copy->capture->epoch;
-}
-
-/* Returns the oldest standby of the machine, or NULL if it lacks one. */
-static const struct inventory_item *oldest_on(const struct inventory *inventory,
-					      const struct head *head,
-					      const struct lineage *lineage, const char *machine)
-{
-	const struct inventory_item *oldest = NULL;
-
-	for (size_t i = 0; i < lineage->n_volumes; i++) {
-		const struct inventory_item *item =
-			find_standby(inventory, head, lineage->volumes[i].volume, machine);
-
-		if (!item)
-			return NULL;
-		if (!oldest || is_older(item, oldest))
-			oldest = item;
-	}
-	return oldest;
-}
-
-const struct inventory_item *rehearsal_choose_standbys(const struct inventory *inventory,
-						       const struct head *head,
-						       struct lineage *lineage)
-{
-	const struct inventory_item *best = NULL;
-
-	for (size_t i = 0; i < inventory->snapshot->n_members; i++) {
-		const struct member *member = inventory->snapshot->members[i];
-		const struct inventory_item *oldest =
-			oldest_on(inventory, head, lineage, member->id);
-
-		if (oldest && member->life_cycle == MACHINE_ACTIVE &&
-		    (!best || is_older(best, oldest)))
-			best = oldest;
-	}
-	for (size_t i = 0; best && i < lineage->n_volumes; i++) {
-		struct fill *fill = &lineage->volumes[i];
-		const struct inventory_item *item =
-			find_standby(inventory, head, fill->volume, best->machine);
-
-		codec_clear(&fill_schema, fill);
-		*fill = (struct fill){ .volume = xstrdup(item->volume),
-				       .machine = xstrdup(item->machine),
-				       .from = xstrdup(item->machine),
-				       .generation = item->generation,
-				       .driver = item->copy->driver,
-				       .snapshot = xstrdup(STANDBY_NAME) };
-	}
-	return best;
-}
+/* For a service that may be a database as well as a worker with a volume. */
+static constexpr uint64_t UNSURE_GRACE_USEC = 10 * 1000000ULL;
+/* A run that fails after a shorter wait has got an answer, and has not given up. */
+static constexpr uint64_t GIVING_UP_USEC = 900 * 1000ULL;
 
 /* --- the manifests */
+
+bool rehearsal_is_database(const struct manifest *manifest, const struct service *service)
+{
+	for (size_t i = 0; i < manifest->n_volumes; i++)
+		if (service_writes_exclusive(manifest, service, manifest->volumes[i].name))
+			return true;
+	return false;
+}
+
+const struct manifest *rehearsal_old_tests(const struct manifest *old, const struct manifest *new)
+{
+	for (size_t i = 0; i < old->n_services; i++)
+		if (old->services[i].rehearsal_test)
+			return old;
+	return new;
+}
+
+/* A changed value makes the deploy start a new container. */
+static void renew(struct service *service, const char *step)
+{
+	struct setting *variable =
+		(struct setting *)settings_get(&service->env, REHEARSAL_VARIABLE);
+
+	if (variable) {
+		free(variable->key);
+		codec_clear(&file_value_schema, variable);
+	} else {
+		variable = array_add(service->env.items, service->env.count);
+	}
+	*variable = (struct setting){ .key = xstrdup(REHEARSAL_VARIABLE), .text = xstrdup(step) };
+}
+
+/* A database keeps its time, because its next version may refuse the files of a killed one. */
+static uint64_t grace_of(const struct manifest *manifest, const struct service *service)
+{
+	bool has_clients = service->n_ports;
+
+	if (!rehearsal_is_database(manifest, service))
+		return 0;
+	for (size_t i = 0; i < manifest->n_services; i++)
+		has_clients |= strv_contains(manifest->services[i].depends_on, service->name);
+	return has_clients ? service->stop_grace : MIN2(service->stop_grace, UNSURE_GRACE_USEC);
+}
 
 void rehearsal_reduce(struct manifest *manifest)
 {
@@ -106,18 +65,9 @@ void rehearsal_reduce(struct manifest *manifest)
 
 		if (service->replicas > 1 && service_page_port(service))
 			service->replicas = 1;
+		service->stop_grace = grace_of(manifest, service);
+		renew(service, "baseline");
 	}
-}
-
-/* A changed variable makes the deploy start a new container. */
-static void renew(struct service *service, const char *step)
-{
-	struct setting *variable = NULL;
-
-	if (settings_get(&service->env, REHEARSAL_VARIABLE))
-		return;
-	variable = array_add(service->env.items, service->env.count);
-	*variable = (struct setting){ .key = xstrdup(REHEARSAL_VARIABLE), .text = xstrdup(step) };
 }
 
 static bool plan_starts(const struct plan *plan, const char *service)
@@ -154,14 +104,6 @@ void rehearsal_follow_plan(struct manifest *manifest, const struct manifest *old
 	}
 }
 
-static bool is_database(const struct manifest *manifest, const struct service *service)
-{
-	for (size_t i = 0; i < manifest->n_volumes; i++)
-		if (service_writes_exclusive(manifest, service, manifest->volumes[i].name))
-			return true;
-	return false;
-}
-
 /* During an overlap, the old code runs without its own migrations, which might restore a column.
  * An unchanged service must work on the new schema too, so only a database keeps running. */
 void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
@@ -172,7 +114,7 @@ void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
 		codec_destroy(&pre_deploy_schema, steal(service->pre_deploy));
 		if (strv_contains(finished, service->name))
 			service->replicas = 0;
-		else if (!is_database(manifest, service))
+		else if (!rehearsal_is_database(manifest, service))
 			renew(service, "old-code");
 	}
 }
@@ -182,17 +124,35 @@ void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
 void rehearsal_add_migrations(struct rehearsal *report, const struct deploy *record,
 			      char *const *finished)
 {
+	int64_t migrating_ms = 0, starting_ms = 0;
+
 	for (size_t i = 0; i < record->n_starts; i++) {
 		const struct slot_start *start = &record->starts[i];
+		const bool is_ready = start->started_ms >= 0 && start->ready_ms >= 0;
 		int64_t took_ms = start->pre_deploy_ms;
 
-		if (strv_contains(finished, start->service) && start->started_ms >= 0 &&
-		    start->ready_ms >= 0)
+		if (is_ready && strv_contains(finished, start->service))
 			took_ms = MAX2(took_ms, (int64_t)0) + start->ready_ms - start->started_ms;
-		if (took_ms >= 0)
-			*array_add(report->migrations, report->n_migrations) =
-				(struct rehearsal_migration){ xstrdup(start->service), took_ms };
+		else if (is_ready)
+			starting_ms = MAX2(starting_ms, start->ready_ms - start->started_ms);
+		if (took_ms < 0)
+			continue;
+		migrating_ms += took_ms;
+		*array_add(report->migrations, report->n_migrations) =
+			(struct rehearsal_migration){ xstrdup(start->service), took_ms };
 	}
+	report->wait.took_ms = MIN2(report->wait.took_ms, migrating_ms + starting_ms);
+}
+
+/* A check with a time limit of its own gives up, so one long wait appears as several runs. */
+void rehearsal_count_run(struct check_times *times, uint64_t took_usec, bool has_passed)
+{
+	const uint64_t wait = took_usec - MIN2(took_usec, times->usual);
+
+	times->longest = MAX2(times->longest, times->failing + wait);
+	times->failing = !has_passed && wait >= GIVING_UP_USEC ? times->failing + wait : 0;
+	if (has_passed)
+		times->usual = MIN2(times->usual, took_usec);
 }
 
 /* A deploy that has started nothing, or has lost a machine or the store, has not tested its code.
@@ -225,13 +185,39 @@ char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code)
 	return NULL;
 }
 
+const struct rehearsal_migration *rehearsal_longest_migration(const struct rehearsal *report)
+{
+	const struct rehearsal_migration *longest = NULL;
+
+	for (size_t i = 0; i < report->n_migrations; i++)
+		if (!longest || report->migrations[i].took_ms > longest->took_ms)
+			longest = &report->migrations[i];
+	return longest;
+}
+
+/* The test ends early if the old code must stop before the migration. */
+enum rehearsal_result rehearsal_judge_times(const struct rehearsal *report)
+{
+	const struct rehearsal_migration *longest = rehearsal_longest_migration(report);
+
+	if (report->wait.took_ms > REHEARSAL_WAIT_MAX_MS)
+		return REHEARSAL_BLOCKS_SITE;
+	if (longest && longest->took_ms > MAX2(REHEARSAL_WAIT_MAX_MS, report->tested_ms))
+		return REHEARSAL_SLOW_MIGRATION;
+	return REHEARSAL_PASSED;
+}
+
 enum rehearsal_result rehearsal_judge(const struct rehearsal *report)
 {
-	if (report->baseline.state != CODE_WORKS)
+	const enum rehearsal_result times = rehearsal_judge_times(report);
+
+	if (report->baseline.state < CODE_STARTS)
 		return REHEARSAL_IMPOSSIBLE;
 	if (report->new_code.state == CODE_FAILS)
 		return REHEARSAL_FAILED;
-	if (report->new_code.state == CODE_UNTESTED || report->old_code.state == CODE_UNTESTED)
-		return REHEARSAL_IMPOSSIBLE;
-	return report->old_code.state == CODE_FAILS ? REHEARSAL_BREAKS_OLD_CODE : REHEARSAL_PASSED;
+	if (report->old_code.state == CODE_FAILS)
+		return REHEARSAL_BREAKS_OLD_CODE;
+	if (times != REHEARSAL_PASSED)
+		return times;
+	return report->old_code.state == CODE_UNTESTED ? REHEARSAL_IMPOSSIBLE : REHEARSAL_PASSED;
 }

@@ -1,6 +1,7 @@
 /* Carries out the three deploys of a rehearsal, and removes its branch. */
 #include "ployzctl/data/redeploy/rehearsal.h"
 
+#include "lib/bus/head-decode.h"
 #include "lib/model/rules/expiry.h"
 #include "lib/model/rules/http-port.h"
 #include "lib/model/cluster/rehearsal-name.h"
@@ -17,6 +18,7 @@ struct stage {
 	struct manifest *manifest;
 	const struct pairs *digests, *references;
 	struct rehearsal_code *result;
+	const struct manifest *tests;
 };
 
 struct rehearsing {
@@ -110,16 +112,44 @@ static void pin_images(struct rehearsing *r)
 	}
 }
 
+static void take_entry(const struct stream_entry *entry, void *target)
+{
+	int64_t *epoch = target;
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	head_decode(entry->subject, entry->data, entry->size, &head, NULL);
+	*epoch = rehearsal_last_operation(*epoch, head);
+}
+
+static char *machines_of(const struct lineage *lineage)
+{
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	for (size_t i = 0; i < lineage->n_volumes; i++)
+		strv_push_unique(&machines, xstrdup(lineage->volumes[i].from));
+	return strv_join(machines, ", ");
+}
+
 static int choose_data(struct rehearsing *r)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, r->head->ns, NULL);
+	int64_t epoch = -1;
+	struct stream_scan scan = { .stream = STREAM_INTENT,
+				    .filters = (const char *const[]){ subject, NULL },
+				    .from = STREAM_FROM_ALL,
+				    .take = take_entry,
+				    .target = &epoch };
 	const struct inventory_item *oldest = NULL;
 
 	branch_volumes_add(r->head, r->release->manifest, &r->lineage);
-	oldest = rehearsal_choose_standbys(&r->inventory, r->head, &r->lineage);
+	if (r->lineage.n_volumes && await_scan(r->ctl, &scan, &failure) < 0)
+		return await_report(r->ctl, &failure);
+	oldest = rehearsal_choose_standbys(&r->inventory, r->old.manifest, epoch, &r->lineage);
 	if (!oldest)
 		return branch_volumes_place(r->ctl, r->inventory.snapshot, r->old.manifest,
 					    &r->lineage);
-	r->report->standbys = xstrdup(oldest->machine);
+	r->report->standbys = machines_of(&r->lineage);
 	r->report->data_at = xstrdup(oldest->copy->capture->taken);
 	return 0;
 }
@@ -190,10 +220,15 @@ static int prepare(struct rehearsing *r)
 				       .internal = true,
 				       .rehearsal = true,
 				       .expire = EXPIRY_QUIET_USEC };
-	r->old = (struct stage){ r->release->manifest, NULL, &r->release->digests,
-				 &r->release->references, &r->report->baseline };
-	r->new = (struct stage){ r->order->values->manifest, NULL, &r->new_digests, NULL,
-				 &r->report->new_code };
+	r->new = (struct stage){ .original = r->order->values->manifest,
+				 .digests = &r->new_digests,
+				 .result = &r->report->new_code,
+				 .tests = r->order->values->manifest };
+	r->old = (struct stage){ .original = r->release->manifest,
+				 .digests = &r->release->digests,
+				 .references = &r->release->references,
+				 .result = &r->report->baseline,
+				 .tests = rehearsal_old_tests(r->release->manifest, r->new.tests) };
 	pin_images(r);
 	return make_manifest(r, &r->old) ?: make_manifest(r, &r->new) ?: choose_data(r) ?: copy_secrets(r);
 }
@@ -242,26 +277,38 @@ static char *test_service(struct rehearsing *r, const struct stage *stage,
 	return fault;
 }
 
-static void test_services(struct rehearsing *r, const struct stage *stage, const struct head *head)
+/* It is valid until the next deploy is judged. */
+static struct rehearsed_code code_of(const struct rehearsing *r, const struct stage *stage)
 {
+	return (struct rehearsed_code){
+		.ctl = r->ctl,
+		.head = snapshot_head(r->view.snapshot, r->report->ns)->head,
+		.original = stage->original,
+		.tests = stage->tests,
+		.finished = r->finished
+	};
+}
+
+static void test_services(struct rehearsing *r, const struct stage *stage)
+{
+	const struct rehearsed_code code = code_of(r, stage);
 	struct rehearsal_code *result = stage->result;
 	const uint64_t until_usec = boot_now_usec() + PAGES_USEC;
 
 	for (size_t i = 0; !result->reason && i < stage->original->n_services; i++) {
 		const struct service *spec = &stage->original->services[i];
-		const struct head_service *service = head_service(head, spec->name);
-		_cleanup_free_ char *fault = NULL;
+		const struct page_test test = { r->report->ns, spec,
+						rehearsal_running_slot(&code, spec->name),
+						until_usec };
+		_cleanup_free_ char *fault = test.slot ? test_service(r, stage, &test) : NULL;
 
-		if (!service || !service->n_slots || spec->schedule ||
-		    strv_contains(r->finished, spec->name))
-			continue;
-		fault = test_service(
-			r, stage,
-			&(struct page_test){ head->ns, spec, service->slots, until_usec });
 		if (fault)
 			result->reason = xasprintf("service %s: %s", spec->name, fault);
 	}
-	result->state = result->reason ? CODE_FAILS : CODE_WORKS;
+	if (result->reason)
+		result->state = CODE_FAILS;
+	else
+		rehearsal_test(&code, result);
 }
 
 /* Returns the head of the branch (borrowed), or NULL if the deploy has not committed. */
@@ -277,6 +324,8 @@ static const struct head *judge(struct rehearsing *r, const struct stage *stage,
 		stage->result->reason = error ? xstrdup(error->message) : NULL;
 		if (rehearsal_blames_code(task->record))
 			stage->result->state = CODE_FAILS;
+		else if (error)
+			stage->result->hint = xstrdup(error->hint);
 		return NULL;
 	}
 	ns_view_clear(&r->view);
@@ -288,7 +337,7 @@ static const struct head *judge(struct rehearsing *r, const struct stage *stage,
 		return NULL;
 	}
 	find_finished(r, at->head);
-	test_services(r, stage, at->head);
+	test_services(r, stage);
 	return at->head;
 }
 
@@ -303,6 +352,7 @@ static struct deploy_task task_of(const struct rehearsing *r, const struct stage
 				     .digests = stage->digests,
 				     .references = stage->references,
 				     .no_port_check = r->order->no_port_check,
+				     .hides_failure = true,
 				     .is_step = true };
 }
 
@@ -338,15 +388,19 @@ static void deploy_in_branch(const struct rehearsing *r, struct deploy_task *tas
 		deploy_task_submit(task);
 }
 
-static void run_release(struct rehearsing *r)
+static void run_release(struct rehearsing *r, struct rehearsal_watch *watch)
 {
 	_cleanup_(deploy_task_clear) struct deploy_task task =
 		task_of(r, &r->new, "deploying the release there");
 	const struct head *head = NULL;
 
 	task.pull = r->order->pull;
+	task.meanwhile = rehearsal_watch_turn;
+	task.userdata = watch;
 	rehearsal_follow_plan(r->new.manifest, r->old.manifest, r->order->plan);
 	deploy_in_branch(r, &task);
+	if (task.committed)
+		rehearsal_watch_finish(watch, r->report);
 	head = judge(r, &r->new, &task);
 	if (task.record)
 		rehearsal_add_migrations(r->report, task.record, r->finished);
@@ -372,7 +426,17 @@ static void run_old_code(struct rehearsing *r)
 
 static bool may_follow(const struct rehearsing *r, const struct rehearsal_code *before)
 {
-	return before->state == CODE_WORKS && !r->ctl->signalled && !r->ctl->ended;
+	return before->state >= CODE_STARTS && !r->ctl->signalled && !r->ctl->ended;
+}
+
+static void watch_release(struct rehearsing *r)
+{
+	const struct rehearsed_code old = code_of(r, &r->old);
+	_cleanup_(rehearsal_watch_freep) struct rehearsal_watch *watch =
+		rehearsal_watch_new(&old, &r->report->baseline);
+
+	if (may_follow(r, &r->report->baseline))
+		run_release(r, watch);
 }
 
 static void run_stages(struct rehearsing *r)
@@ -382,7 +446,7 @@ static void run_stages(struct rehearsing *r)
 	run_baseline(r);
 	old_migrations = strv_copy(r->finished);
 	if (may_follow(r, &r->report->baseline))
-		run_release(r);
+		watch_release(r);
 	rehearsal_drop_migrations(r->old.manifest, old_migrations);
 	if (may_follow(r, &r->report->new_code))
 		run_old_code(r);
@@ -437,16 +501,22 @@ int rehearsal_run(struct ployzctl *ctl, struct rehearsal_order *order)
 	_cleanup_(rehearsing_clear) struct rehearsing r = {
 		.ctl = ctl, .order = order, .report = codec_new(&rehearsal_schema)
 	};
-	int code = 0;
+	int code = 0, incomplete = 0;
 
 	r.statuses = json_object();
 	r.report->source = xstrdup(order->plan->ns);
 	r.report->ns = rehearsal_name(order->plan->ns);
-	code = run_as_progress(&r);
-	if (code)
-		return code;
+	incomplete = run_as_progress(&r);
 	if (ctl->signalled || ctl->ended)
-		return EXIT_INTERRUPTED;
-	r.report->result = rehearsal_judge(r.report);
-	return rehearsal_conclude(ctl, r.report, order->deploys);
+		return incomplete ?: EXIT_INTERRUPTED;
+	if (!incomplete) {
+		r.report->result = rehearsal_judge(r.report);
+		code = rehearsal_conclude(ctl, r.report, order);
+		incomplete = code ? 0 : rehearsal_refuse_incomplete(r.report);
+	}
+	if (!incomplete || !order->accepts.unrehearsed)
+		return code ?: incomplete;
+	terminal_line(stderr, "deploying without a rehearsal, as --accept-unrehearsed permits");
+	order->is_skipped = true;
+	return 0;
 }

@@ -18,19 +18,29 @@ random_hex() {
 }
 
 csrf_token=$(random_hex)
-printf 'DB_PASSWORD=%s\nSECRET_KEY=%s\n' "$(random_hex)" "$(random_hex)" >"$project/.env"
+printf 'DB_PASSWORD=%s\nSECRET_KEY=%s\nDESK_PASSWORD=open-desk\n' "$(random_hex)" "$(random_hex)" >"$project/.env"
+
+# Sets $cookies to those of a user who has signed in.
+sign_in() {
+	cookies="csrftoken=$csrf_token; $(http "$observer" / --cookie "csrftoken=$csrf_token" -F "csrfmiddlewaretoken=$csrf_token" \
+		-F password=open-desk -o /dev/null -D - | grep -o 'staff=[^;]*')"
+}
+
+staff_http() { # staff_http MACHINE PATH [CURL-OPTION…]
+	http "$@" --cookie "$cookies"
+}
 
 # --- tickets and tasks
 
 # write_ticket NAME MACHINE: submits the form, which queues a task. The name is the subject and the attachment's text.
 write_ticket() {
-	echo "$1" | http "$2" / --cookie "csrftoken=$csrf_token" -F "csrfmiddlewaretoken=$csrf_token" -F "subject=$1" \
-		-F "attachment=@-;filename=$1.txt" -o /dev/null -w '%{http_code}' | grep -x 302
+	echo "$1" | staff_http "$2" /tickets -F "csrfmiddlewaretoken=$csrf_token" -F "subject=$1" \
+		-F "attachment=@-;filename=$1.txt" -o /dev/null -w '%{http_code} %{redirect_url}' | grep '^302 .*/tickets$'
 }
 
 # have_previews FILE: whether the tasks of these tickets have run. The others are listed in $work/missing.
 have_previews() {
-	http "$observer" /tickets.json | jq -r '.tickets[] | select(.preview == .subject) | .subject' | sort >"$work/found"
+	staff_http "$observer" /tickets.json | jq -r '.tickets[] | select(.preview == .subject) | .subject' | sort >"$work/found"
 	sort "$1" | comm -23 - "$work/found" >"$work/missing"
 	! grep . "$work/missing"
 }

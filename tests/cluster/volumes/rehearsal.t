@@ -67,8 +67,8 @@ like "$err" 'nothing to rehearse' '  has nothing to rehearse'
 echo PASSWORD=second-password >.env
 release b 'sleep 2; [ $$PASSWORD = second-password ] && echo >/data/b'
 rehearse plan
-like "$printed" '^1 .*of app: passed +data +a copy of the live volumes.* in seed, [2-9][.0-9]* s in web' 'plan reports the migration'
-like "$printed" 'old code +ready on the new schema, and the page of web answers' '  and the old code'
+like "$printed" '^1 .*of app: passed, without a test +data +a copy of the live volumes.* in seed, [2-9][.0-9]* s in web' 'plan reports the migration'
+like "$printed" 'old code +starts; not tested further +test +.*rehearsal_test' '  and shows how to test the old code'
 is_unchanged
 rehearse deploy --json
 is "$code $(echo "$out" | jq -r 'select(.rehearsal) | .rehearsal + " " + .old_code.pages[0]')" '0 passed web' 'a good release passes'
@@ -102,7 +102,7 @@ ok 'another has those of its previews' ployzctl operator add other --namespaces 
 standby=$(ployzctl --json volume ls app | jq -c 'select(.state == "standby")')
 release b '[ ! -e /data/late ] && echo >/data/d'
 rehearse plan --context "$work/own.conf"
-like "$printed" '^1 .*passed +data +a copy of the standbys on machine m[12], .* old' 'it copies the standby, with the scope of the source'
+like "$printed" '^1 .*passed, without a test +data +a copy of the standbys on machine m[12], .* old' 'it copies the standby, with the scope of the source'
 is "$(ployzctl --json volume ls app | jq -c 'select(.state == "standby")')" "${standby:-a standby}" '  which stays as it is'
 
 release b 'true' 'nslookup docker.shop.ployz.internal. || exit 1'

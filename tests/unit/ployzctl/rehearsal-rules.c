@@ -1,73 +1,7 @@
-/* Tests which data a rehearsal copies, and what it concludes from its deploys. */
+/* Tests what a rehearsal runs, and what it concludes from its deploys and checks. */
 #include "ployzctl/data/redeploy/rehearsal.h"
 
 #include "tests/lib/parsed.h"
-#include "tests/lib/words.h"
-
-#define STANDBYS 3
-
-/* Each input is a standby of volume a or b, by default on m2, at epoch 6 and revision 3. The head
- * has revision 3, and its last migration has run at epoch 5. */
-static void choose(const struct words *options, const char *const *input, struct strbuf *result)
-{
-	_cleanup_(lineage_freep) struct lineage *lineage = parsed(
-		&lineage_schema,
-		"{'source':'shop','volumes':[{'volume':'a','from':'m1','machine':'m1',"
-		"'generation':1},{'volume':'b','from':'m1','machine':'m1','generation':1}]}");
-	struct head_service services[] = { { .ran_epoch = word_number(options, "ran", 5) }, { 0 } };
-	const struct head head = { .revision = 3, .services = services, .n_services = 2 };
-	struct member m2 = { .id = "m2", .life_cycle = MACHINE_ACTIVE };
-	struct member m3 = { .id = "m3", .life_cycle = MACHINE_ACTIVE }, *members[] = { &m2, &m3 };
-	const struct snapshot snapshot = { .members = members, .n_members = 2 };
-	struct words words[STANDBYS];
-	struct capture captures[STANDBYS];
-	struct volume_copy copies[STANDBYS];
-	struct inventory_item items[STANDBYS];
-	struct inventory inventory = { .snapshot = &snapshot, .items = items };
-	const struct inventory_item *oldest = NULL;
-
-	if (word(options, "draining"))
-		m2.life_cycle = MACHINE_DRAINING;
-	for (size_t i = 0; i < STANDBYS && input[i]; i++, inventory.n_items++) {
-		words_parse(&words[i], input[i]);
-		captures[i] = (struct capture){ .kind = CAPTURE_STANDBY,
-						.taken = "then",
-						.epoch = word_number(&words[i], "epoch", 6),
-						.revision = word_number(&words[i], "revision", 3),
-						.written = word(&words[i], "written"),
-						.held = (char *)word(&words[i], "held") };
-		copies[i] = (struct volume_copy){ .capture = &captures[i] };
-		items[i] = (struct inventory_item){
-			.volume = word(&words[i], "a") ? "a" : "b",
-			.machine = word(&words[i], "on") ?: "m2",
-			.generation = 7,
-			.state = word(&words[i], "snapshot") ? ITEM_SNAPSHOT : ITEM_STANDBY,
-			.copy = &copies[i],
-		};
-	}
-	oldest = rehearsal_choose_standbys(&inventory, &head, lineage);
-	put(result, oldest ? oldest->volume : "live");
-	for (size_t i = 0; i < lineage->n_volumes; i++)
-		strbuf_printf(result, " %s/%lld", lineage->volumes[i].from,
-			      (long long)lineage->volumes[i].generation);
-}
-
-#define LIVE "live m1/1 m1/1"
-static const struct row rows[] = {
-	{ "both standbys are copied, and the older dates them",
-	  { "a epoch=7", "b" },
-	  "b m2/7 m2/7" },
-	{ "one is missing", { "a" }, LIVE },
-	{ "they are on two machines", { "a", "b on=m3" }, LIVE },
-	{ "another machine has both", { "a on=m3", "b", "b on=m3" }, "a m3/7 m3/7" },
-	{ "one precedes the migration", { "a", "b epoch=5" }, LIVE },
-	{ "without a migration, the revision counts", { "a ran=0", "b epoch=1" }, "b m2/7 m2/7" },
-	{ "  and must be the present one", { "a ran=0", "b revision=2" }, LIVE },
-	{ "a container has written to one", { "a", "b written" }, LIVE },
-	{ "one is held after a loss of data", { "a", "b held=then" }, LIVE },
-	{ "a snapshot is no standby", { "a", "b snapshot" }, LIVE },
-	{ "their machine drains", { "a draining", "b" }, LIVE },
-};
 
 static void test_results(void)
 {
@@ -76,6 +10,7 @@ static void test_results(void)
 		enum rehearsal_result result;
 	} results[] = {
 		{ CODE_WORKS, CODE_WORKS, CODE_WORKS, REHEARSAL_PASSED },
+		{ CODE_STARTS, CODE_STARTS, CODE_STARTS, REHEARSAL_PASSED },
 		{ CODE_WORKS, CODE_WORKS, CODE_FAILS, REHEARSAL_BREAKS_OLD_CODE },
 		{ CODE_WORKS, CODE_WORKS, CODE_UNTESTED, REHEARSAL_IMPOSSIBLE },
 		{ CODE_WORKS, CODE_FAILS, CODE_UNTESTED, REHEARSAL_FAILED },
@@ -90,6 +25,64 @@ static void test_results(void)
 						    .new_code.state = results[i].new_code,
 						    .old_code.state = results[i].old_code }),
 		       results[i].result, "the result of three deploys");
+}
+
+static void test_times(void)
+{
+	static const struct {
+		const char *name;
+		int64_t migration_ms, tested_ms, wait_ms;
+		enum rehearsal_state old_code;
+		enum rehearsal_result result;
+	} times[] = {
+		{ "a wait of 5 s passes", 9000, 9000, 5000, CODE_WORKS, REHEARSAL_PASSED },
+		{ "a longer one blocks", 9000, 9000, 5001, CODE_WORKS, REHEARSAL_BLOCKS_SITE },
+		{ "a migration of 5 s needs no test", 5000, 0, 0, CODE_STARTS, REHEARSAL_PASSED },
+		{ "a longer one does", 5001, 0, 0, CODE_STARTS, REHEARSAL_SLOW_MIGRATION },
+		{ "  for all its time", 9000, 8999, 0, CODE_WORKS, REHEARSAL_SLOW_MIGRATION },
+		{ "a wait is known without the third deploy", 1, 0, 6000, CODE_UNTESTED,
+		  REHEARSAL_BLOCKS_SITE },
+		{ "failing code comes first", 1, 0, 6000, CODE_FAILS, REHEARSAL_BREAKS_OLD_CODE },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
+		struct rehearsal_migration migrations[] = { { "a", 0 },
+							    { "b", times[i].migration_ms },
+							    { "c", 0 } };
+		const struct rehearsal report = { .migrations = migrations,
+						  .n_migrations = ARRAY_SIZE(migrations),
+						  .tested_ms = times[i].tested_ms,
+						  .wait.took_ms = times[i].wait_ms,
+						  .baseline.state = CODE_WORKS,
+						  .new_code.state = CODE_WORKS,
+						  .old_code.state = times[i].old_code };
+
+		is_int(rehearsal_judge(&report), times[i].result, times[i].name);
+	}
+}
+
+/* The usual time is 2 s at first. A run with a negative time has failed. */
+static void test_waits(void)
+{
+	static const struct {
+		const char *name;
+		int64_t runs_ms[4], longest_ms;
+	} waits[] = {
+		{ "only the time beyond the usual counts", { 2000, 9000, 3000 }, 7000 },
+		{ "a faster run becomes the usual one", { 1000, 9000 }, 8000 },
+		{ "  unless it has failed", { -1000, 9000 }, 7000 },
+		{ "runs that give up add up", { -5000, -5000, 3000 }, 7000 },
+		{ "  unless one passes between them", { -5000, 3000, -5000 }, 4000 },
+		{ "failures without a wait do not", { -2500, -2500, -2500 }, 500 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(waits); i++) {
+		struct check_times times = { .usual = 2000 * 1000ULL };
+
+		for (const int64_t *ms = waits[i].runs_ms; *ms; ms++)
+			rehearsal_count_run(&times, (uint64_t)llabs(*ms) * 1000, *ms > 0);
+		is_int((int64_t)times.longest / 1000, waits[i].longest_ms, waits[i].name);
+	}
 }
 
 static void test_blame(void)
@@ -129,12 +122,12 @@ static void test_report(void)
 		{ .service = "web", .started_ms = 4000, .ready_ms = 9000, .pre_deploy_ms = 3000 },
 		{ .service = "web", .started_ms = 4000, .ready_ms = 9000, .pre_deploy_ms = -1 },
 	};
-	_cleanup_(rehearsal_freep) struct rehearsal *report =
-		parsed(&rehearsal_schema,
-		       "{'rehearsal':'breaks-old-code','source':'shop','standbys':'m2','data_at':"
-		       "'1970-01-01T00:00:00.000Z','baseline':{'state':'works'},'new_code':{'state'"
-		       ":'works',"
-		       "'pages':['web']},'old_code':{'state':'fails','reason':'status 500'}}");
+	_cleanup_(rehearsal_freep) struct rehearsal *report = parsed(
+		&rehearsal_schema,
+		"{'rehearsal':'breaks-old-code','source':'shop','standbys':'m2','data_at':"
+		"'1970-01-01T00:00:00.000Z','baseline':{'state':'works'},'new_code':{'state'"
+		":'works','tests':['web']},'old_code':{'state':'fails','reason':'status 500'},"
+		"'wait':{'service':'web','check':'test','took_ms':60000}}");
 	_cleanup_(strv_freep) char **lines = NULL;
 	_cleanup_free_ char *text = NULL;
 
@@ -143,12 +136,13 @@ static void test_report(void)
 	lines = rehearsal_lines(report, 240 * 1000000ULL);
 	text = strv_join(lines, "\n");
 	is(text,
-	   "rehearsal of shop: the release works, but it breaks the old code\n"
+	   "rehearsal of shop: the release breaks the old code\n"
 	   "  data       a copy of the standbys on machine m2, 4 min old\n"
 	   "  migration  500 ms in seed, 3.0 s in web\n"
-	   "  new code   ready, and the page of web answers\n"
+	   "  wait       at most 8.5 s meanwhile, in the test of web\n"
+	   "  new code   passes the test of web\n"
 	   "  old code   fails on the new schema: status 500",
-	   "the report");
+	   "the report, whose wait is cut to the time of the new code");
 }
 
 static void test_pages(void)
@@ -173,6 +167,14 @@ static void test_pages(void)
 	}
 }
 
+static const char *step_of(const struct manifest *manifest, const char *service)
+{
+	const struct setting *variable =
+		settings_get(&manifest_service(manifest, service)->env, "PLOYZ_REHEARSAL");
+
+	return variable ? variable->text : "unset";
+}
+
 static void test_manifests(void)
 {
 	_cleanup_(manifest_freep) struct manifest *changed =
@@ -185,15 +187,18 @@ static void test_manifests(void)
 		&manifest_schema,
 		"{'namespace':'shop','volumes':{'a':{'snapshot':'before-deploy'}},'services':{"
 		"'db':{'image':'a','mounts':[{'volume':'a','target':'/a'}]},"
-		"'peer':{'image':'a','replicas':3},'seed':{'image':'a','once':true},'web':{'image':"
+		"'peer':{'image':'a','replicas':3,'env':{'PLOYZ_REHEARSAL':''}},"
+		"'seed':{'image':'a','once':true},'web':{'image':"
 		"'a','replicas':3,'pre_deploy':{'command':['migrate']},'ports':{'p':{'port':80}},"
 		"'routes':[{'http':{'port':'p'}}]}}}");
 
 	rehearsal_follow_plan(changed, manifest, &(struct plan){ 0 });
-	is_int(changed->services->env.count, 1, "a changed migration is run");
-	rehearsal_follow_plan(manifest, manifest, &(struct plan){ 0 });
-	is_int(manifest_service(manifest, "web")->env.count, 0, "an unchanged one is not");
+	is(step_of(changed, "web"), "release", "a changed migration is run");
 	rehearsal_reduce(manifest);
+	is(step_of(manifest, "db"), "baseline", "the first deploy has the variable");
+	is(step_of(manifest, "peer"), "baseline", "  whatever the project has set");
+	rehearsal_follow_plan(manifest, manifest, &(struct plan){ 0 });
+	is(step_of(manifest, "web"), "baseline", "an unchanged migration is not run");
 	rehearsal_drop_migrations(manifest, (char *[]){ "seed", NULL });
 	is_int(manifest_service(manifest, "web")->replicas, 1, "a site has one replica");
 	is_int(manifest_service(manifest, "peer")->replicas, 3, "others may need a majority");
@@ -201,22 +206,56 @@ static void test_manifests(void)
 	ok(!manifest_service(manifest, "web")->pre_deploy &&
 		   !manifest_service(manifest, "seed")->replicas,
 	   "the old code runs no migration");
-	ok(manifest_service(manifest, "peer")->env.count &&
-		   !manifest_service(manifest, "db")->env.count,
-	   "every service but the database starts again");
+	is(step_of(manifest, "peer"), "old-code", "every service starts again");
+	is(step_of(manifest, "db"), "baseline", "  but the database");
 	rehearsal_follow_plan(manifest, manifest, &(struct plan){ .slots = slots, .n_slots = 1 });
-	ok(!manifest_service(manifest, "db")->env.count, "what production keeps is kept");
+	is(step_of(manifest, "db"), "baseline", "what production keeps is kept");
 	rehearsal_follow_plan(manifest, manifest, &(struct plan){ .slots = slots, .n_slots = 3 });
-	is_int(manifest_service(manifest, "db")->env.count, 1, "what it starts is started");
+	is(step_of(manifest, "db"), "release", "what it starts is started");
+}
+
+static void test_graces(void)
+{
+	static const struct {
+		const char *service;
+		int64_t seconds;
+	} graces[] = { { "worker", 0 }, { "db", 60 }, { "listener", 60 }, { "unsure", 10 } };
+	_cleanup_(manifest_freep) struct manifest *manifest = parsed(
+		&manifest_schema,
+		"{'namespace':'shop','volumes':{'a':{},'b':{},'c':{}},'services':{"
+		"'worker':{'image':'a','stop_grace':'1m','depends_on':['db']},"
+		"'db':{'image':'a','stop_grace':'1m','mounts':[{'volume':'a','target':'/a'}]},"
+		"'listener':{'image':'a','stop_grace':'1m','ports':{'p':{'port':80}},"
+		"'mounts':[{'volume':'b','target':'/a'}]},"
+		"'unsure':{'image':'a','stop_grace':'1m','mounts':[{'volume':'c','target':'/"
+		"a'}]}}}");
+
+	rehearsal_reduce(manifest);
+	for (size_t i = 0; i < ARRAY_SIZE(graces); i++)
+		is_int((int64_t)manifest_service(manifest, graces[i].service)->stop_grace / 1000000,
+		       graces[i].seconds, graces[i].service);
+}
+
+static void test_old_tests(void)
+{
+	struct service services[] = { {}, { .rehearsal_test = &(struct rehearsal_test){} } };
+	const struct manifest untested = { .services = services, .n_services = 1 };
+	const struct manifest tested = { .services = services, .n_services = 2 }, new = tested;
+
+	ok(rehearsal_old_tests(&tested, &new) == &tested, "the old code gets its own test");
+	ok(rehearsal_old_tests(&untested, &new) == &new, "  and without one, that of the release");
 }
 
 int main(void)
 {
-	ROWS_CHECK(rows, choose);
 	test_results();
+	test_times();
+	test_waits();
 	test_blame();
 	test_report();
 	test_pages();
 	test_manifests();
+	test_graces();
+	test_old_tests();
 	return tap_done();
 }

@@ -18,9 +18,11 @@ set_edition "$edition"
 keep_edits
 replaces 'db redis web worker' 'the project is deployed' deploy || bail 'the project is not running'
 ok 'every gateway serves it' within 60 serves || bail 'the help desk is not usable'
+is "$(http m1 /tickets.json -o /dev/null -w '%{http_code}')" 302 'the tickets are behind the sign-in'
+sign_in
 clients_start
 requests_check 'after the first deploy'
-is "$(http m3 /tickets/1/attachment)" "$(head -n 1 "$work/written")" 'the first ticket has its attachment'
+is "$(staff_http m3 /tickets/1/attachment)" "$(head -n 1 "$work/written")" 'the first ticket has its attachment'
 replaces '' 'an unchanged project changes nothing' deploy
 
 # A release that is built where it runs saves the time for the copy of its image.

@@ -10,5 +10,5 @@ append tickets/models.py '    priority = models.IntegerField(null=True)'
 add_migration 0002_priority "migrations.RunSQL('SELECT pg_sleep(5)'),
 	migrations.AddField('ticket', 'priority', models.IntegerField(null=True))"
 ship_good 'a slow migration'
-is "$(http m1 /tickets.json | jq '.tickets[0] | has("priority")')" true 'the tickets have the new column'
+is "$(staff_http m1 /tickets.json | jq '.tickets[0] | has("priority")')" true 'the tickets have the new column'
 tasks_check 'after the good releases'

@@ -12,7 +12,7 @@ run_printed() {
 regressed=$((regressed + 1))
 revision_before=$(revision)
 edit tickets/views.py 's/objects.values()/objects.values("assignee")/'
-start "$work/exports" load -k 1 -n 1 -r 4 -H "$HOST" "$(address m2):80" '/tickets.json?token=private'
+start "$work/exports" load -k 1 -n 1 -r 4 -H "$HOST" -C "$cookies" "$(address m2):80" '/tickets.json?token=private'
 exports_pid=$started
 ship 'an export that answers 500' 10 --watch 10m --rollback
 kill -TERM "$exports_pid"

@@ -16,7 +16,7 @@ ci_job() {
 
 preview_http() { # preview_http PATH [USER:PASSWORD]
 	curl -sS --fail --noproxy '*' --max-time 30 --cacert "$work/ca.pem" --user "${2-ann:sesame}" \
-		--connect-to "::$(address "$observer"):443" "https://pr-42.localhost$1"
+		--cookie "$cookies" --connect-to "::$(address "$observer"):443" "https://pr-42.localhost$1"
 }
 
 preview_serves() { # preview_serves EDITION

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2034,SC2154 # tests/cluster/desk/desk.t and its libraries set and use the variables
-# Rehearses a good release, two bad ones and one that sends mail, and kills the client of a fifth.
+# Rehearses a good release, three bad ones and one that sends mail, and kills the client of a sixth.
 
 MAIL_SERVER=192.0.2.25
 
@@ -35,7 +35,7 @@ ship_stopped() {
 append tickets/models.py '    note = models.TextField(null=True)'
 add_migration 0090_note "migrations.AddField('ticket', 'note', models.TextField(null=True))"
 ship_working 'a rehearsed release' --rehearse
-like "$(tr '\n' ' ' <"$work/shipped")" 'of desk: passed .* migration +[0-9.]+ m?s in web .* old code +ready on the new schema' \
+like "$(tr '\n' ' ' <"$work/shipped")" 'of desk: passed .* migration +[0-9.]+ m?s in web .* old code +passes the test of web on the new schema' \
 	'the report is right'
 is "$(grep -c '^building service web' "$work/shipped")" 1 'it is built once'
 is "$(rehearsal_leftovers)" '' 'nothing is left'
@@ -45,7 +45,10 @@ ship_stopped 'a migration that one ticket violates' 'is violated by some row.*of
 
 edit tickets/models.py '/^    note = /d'
 add_migration 0099_drop "migrations.RemoveField('ticket', 'note')"
-ship_stopped 'a dropped column' 'breaks the old code .* new code +ready, and the page of web answers +old code +fails'
+ship_stopped 'a dropped column' 'breaks the old code .* new code +passes the test of web +old code +fails on the new schema: service web: its test exits'
+
+add_migration 0099_lock "migrations.RunSQL('LOCK TABLE tickets_ticket; SELECT pg_sleep(20)')"
+ship_stopped 'a migration that locks a table' 'blocks the site .* wait +at most (1[5-9]|2[0-9])[.0-9]* s meanwhile'
 
 outside_add $MAIL_SERVER || bail 'cannot add the mail server'
 start "$work/mail" perl -MIO::Socket::IP -e '$| = 1; my $server = IO::Socket::IP->new(LocalHost => shift, LocalPort => 25, Listen => 9);

@@ -62,7 +62,7 @@ echo "# figure lease_wait_ms=$lease_wait_ms"
 like "$(cat "$work/failover")" 'interrupting the scheduled .*heal' 'it has met the heal'
 like "$(tail -n 1 "$work/failover")" "^all services are back from machine $dead" 'it says that everything is back'
 ok 'the other gateways serve at once' serves
-http "$observer" /tickets.json >"$work/tickets"
+staff_http "$observer" /tickets.json >"$work/tickets"
 is "$(jq '.tickets[0] | has("due")' "$work/tickets")" true 'the tickets have the new column'
 is "$(jq -r '.tickets[].subject' "$work/tickets" | sort)" "$(sort "$work/refreshed")" 'they are those of the last refresh'
 cp "$work/refreshed" "$work/written"
