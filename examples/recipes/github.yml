@@ -44,7 +44,7 @@ jobs:
       - name: Deploy
         if: github.event_name == 'push'
         run: |
-          ployzctl deploy --rehearse --accept-unrehearsed
+          ployzctl --brief deploy --rehearse --accept-unrehearsed
 
       - name: Preview
         if: github.event_name == 'pull_request' && github.event.action != 'closed'
@@ -53,9 +53,9 @@ jobs:
         run: |
           printenv LOGINS >~/logins
           ployzctl ns ls | grep -q "^$PREVIEW " ||
-            ployzctl branch shop "$PREVIEW" --host "shop.example.com=$PREVIEW.preview.example.com" \
+            ployzctl --brief branch shop "$PREVIEW" --host "shop.example.com=$PREVIEW.preview.example.com" \
               --replicas 1 --auth ~/logins --expire 7d --yes
-          ployzctl deploy --namespace "$PREVIEW"
+          ployzctl --brief deploy --namespace "$PREVIEW"
 
       - name: Remove the preview
         if: github.event.action == 'closed'

@@ -36,6 +36,7 @@ struct timetable;
 
 struct global_options {
 	bool json; /* also set by `--output json` */
+	bool brief;
 	char *output;
 	char *bus;
 	char *context;

@@ -5,7 +5,8 @@
 
 bool screen_is_brief(const struct ployzctl *ctl)
 {
-	return fit_is_screen(stdout) && fit_is_screen(stderr) && !ctl->options.verbose;
+	return (ctl->options.brief || (fit_is_screen(stdout) && fit_is_screen(stderr))) &&
+	       !ctl->options.verbose;
 }
 
 bool screen_omits(const struct ployzctl *ctl)

@@ -1,10 +1,12 @@
-/* Decides which lines a terminal keeps. A pipe and -v get every line, in its place. */
+/* Decides which lines a terminal keeps. A pipe without --brief, and -v, get every line, in its
+ * place. */
 #ifndef PLOYZ_PLOYZCTL_SCREEN_H
 #define PLOYZ_PLOYZCTL_SCREEN_H
 
 #include "ployzctl/core/core.h"
 
-/* Whether the output is the short form: both streams are a terminal, and there is no -v. */
+/* Whether the output is the short form: both streams are a terminal or there is --brief, and
+ * there is no -v. */
 bool screen_is_brief(const struct ployzctl *ctl);
 /* Whether the output is the short form, and the verb has the option -v, which shows all lines. */
 bool screen_omits(const struct ployzctl *ctl);

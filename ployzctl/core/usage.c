@@ -25,6 +25,8 @@ const struct config_row global_rows[] = {
 	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
 	  "(-o) wide: show every column in full, even on a narrow terminal; json: same as --json",
 	  0, 0 },
+	{ "brief", CONFIG_BOOL, offsetof(struct global_options, brief), NULL, NULL,
+	  "print as few lines as on a terminal, as for the log of a CI job", 0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
 	  "address of the bus", 0, 0 },
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",

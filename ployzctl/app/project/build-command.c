@@ -121,6 +121,21 @@ static bool add_caches(char ***argv, const struct builder_mode *mode, const stru
 	return strv_count(*argv) > before;
 }
 
+static void print_log(int log)
+{
+	_cleanup_free_ char *text = nullptr;
+	_cleanup_(strv_freep) char **lines = nullptr;
+	const int r =
+		lseek(log, 0, SEEK_SET) < 0 ? -errno : fd_read(log, SSIZE_MAX, &text, nullptr);
+
+	lines = strv_split(r < 0 ? "" : text, "\r\n");
+	for (char **line = lines; line && *line; line++)
+		terminal_line(stderr, "%s", *line);
+	if (r < 0)
+		terminal_line(stderr, "warning: cannot read the builder's output: %s",
+			      strerror(-r));
+}
+
 bool build_command_run(const struct build_command *command, bool *caches)
 {
 	const struct node *build = command->build;
@@ -129,6 +144,8 @@ bool build_command_run(const struct build_command *command, bool *caches)
 	_cleanup_(strv_freep) char **environment = strv_copy(command->builder->environment);
 	_cleanup_(strv_freep) char **argv = command_of(command, &environment);
 	_cleanup_close_ int input = memfd_create("Dockerfile", MFD_CLOEXEC);
+	_cleanup_close_ int log = command->is_quiet ? memfd_create("log", MFD_CLOEXEC) : -1;
+	const int output = log < 0 ? STDERR_FILENO : log;
 
 	if (command->mode->setting)
 		strv_push(&environment, xstrdup(command->mode->setting));
@@ -137,7 +154,10 @@ bool build_command_run(const struct build_command *command, bool *caches)
 	add_option(&argv, "tag", command->tag);
 	strv_push(&argv, xstrdup("--"));
 	strv_push(&argv, xstrdup(context));
-	return pwrite(input, text, strlen(text), 0) == (ssize_t)strlen(text) &&
-	       tool_run((const char *const *)argv, environment,
-			(int[]){ input, STDERR_FILENO, STDERR_FILENO }) == 0;
+	if (pwrite(input, text, strlen(text), 0) == (ssize_t)strlen(text) &&
+	    tool_run((const char *const *)argv, environment, (int[]){ input, output, output }) == 0)
+		return true;
+	if (log >= 0)
+		print_log(log);
+	return false;
 }

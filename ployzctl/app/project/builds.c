@@ -291,7 +291,8 @@ static int build_image(const struct building *b, const struct node *build, const
 					       .build = build,
 					       .contexts = &contexts,
 					       .platform = b->platform,
-					       .tag = draft };
+					       .tag = draft,
+					       .is_quiet = b->project->ctl->options.brief };
 	bool caches = false, built = false;
 	int code = 0;
 

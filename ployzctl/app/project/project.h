@@ -249,6 +249,7 @@ struct build_command {
 	const struct build_contexts *contexts;
 	const char *platform; /* for a build that names none; NULL: this host's */
 	const char *tag;
+	bool is_quiet; /* its output is printed only if it fails */
 };
 /* Returns whether the builder has succeeded. It uses the caches of the build unless `caches` is
  * NULL, and sets *caches if there are any. */

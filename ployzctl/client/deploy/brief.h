@@ -36,8 +36,8 @@ struct plan plan_as_written(const struct plan *plan, const struct node *project,
 
 /* Makes an animated display leave out the phases, and keep containers' output in its block.
  * `absent` is that of struct follow_options. For a step of another command, the notes stay in the
- * block too, unless they are warnings. */
-void live_abridge(struct live *live, char *const *absent, bool is_step);
+ * block too, unless they are warnings. With `is_asked`, any other display omits the same lines. */
+void live_abridge(struct live *live, char *const *absent, bool is_step, bool is_asked);
 /* Erases the block of such a display, which must be the last output. After a failure that does not
  * quote a container, the last lines of output stay. */
 void live_collapse(struct live *live, const struct deploy *record);

@@ -283,7 +283,8 @@ int deploy_task_submit(struct deploy_task *task)
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
 	task->revision = task->committed && record->changed ? record->revision : 0;
-	isolation_explain(ctl, record, task->lineage);
+	if (!task->hides_failure)
+		isolation_explain(ctl, record, task->lineage);
 	if (!task->committed || task->is_step)
 		return code;
 	code = add_certificates(task, code);

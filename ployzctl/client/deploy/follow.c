@@ -552,7 +552,7 @@ static void open_display(struct follow *f, bool plan)
 		return;
 	f->live = live_new(stderr, animated, plan);
 	if (brief_is_wanted(f->ctl))
-		live_abridge(f->live, f->absent, screen_is_step(f->ctl));
+		live_abridge(f->live, f->absent, screen_is_step(f->ctl), f->ctl->options.brief);
 	if (f->shared)
 		live_label(f->live, f->ns, screen_omits(f->ctl));
 	if (animated)

@@ -7,10 +7,12 @@
 constexpr uint64_t LOOKUPS_USEC = 2'000'000;
 constexpr int64_t REPORT_MS = 2000; /* allowed between the end of a deploy and the request */
 
-char **isolation_lookups(struct ployzctl *ctl, const struct deploy *record)
+char **isolation_lookups(struct ployzctl *ctl, const struct deploy *record, uint64_t ago_usec)
 {
 	const int64_t ms = record->n_phases ? record->phases[record->n_phases - 1].elapsed_ms : 0;
-	const struct lookups_request request = { .ns = record->ns, .within_ms = ms + REPORT_MS };
+	const struct lookups_request request = {
+		.ns = record->ns, .within_ms = ms + REPORT_MS + (int64_t)ago_usec / 1000
+	};
 	_cleanup_(answers_clear) struct answers answers = {};
 	_cleanup_(strv_freep) char **machines = nullptr;
 	char **hosts = nullptr;
@@ -55,9 +57,6 @@ static char *step_of_branch(struct ployzctl *ctl, const struct head *head,
 			      parent->lineage && parent->lineage->internal;
 	const char *source = inherits ? *lineage->ancestors : lineage->source;
 
-	if (lineage->rehearsal)
-		return xstrdup(
-			"make the application start without that while PLOYZ_REHEARSAL is set");
 	if (is_new && !inherits)
 		return xstrdup("repeat the command with --allow-outside");
 	if (is_new)
@@ -107,7 +106,7 @@ void isolation_explain(struct ployzctl *ctl, const struct deploy *record,
 	step = next_step(ctl, record, requested);
 	if (!step)
 		return;
-	hosts = isolation_lookups(ctl, record);
+	hosts = isolation_lookups(ctl, record, 0);
 	list = strv_join(hosts, ", ");
 	terminal_line(stderr,
 		      SESSION_ERROR_MARK "namespace %s is an internal copy, and cannot reach %s%s; "

@@ -50,11 +50,11 @@ void live_label(struct live *live, const char *label, bool omits)
 	live->omits = omits;
 }
 
-void live_abridge(struct live *live, char *const *absent, bool is_step)
+void live_abridge(struct live *live, char *const *absent, bool is_step, bool is_asked)
 {
 	live->absent = absent;
 	live->is_step = is_step;
-	live->brief = live->animated;
+	live->brief = live->animated || is_asked;
 }
 
 static const char *live_state(enum progress_state state)
@@ -350,11 +350,11 @@ static void show(struct live *live, const struct progress *p)
 		live->begun_usec = boot_now_usec() - (uint64_t)p->elapsed_ms * 1000;
 	if (p->kind == PROGRESS_PLAN && p->plan && live->plan)
 		show_plan(live, p->plan);
-	if (p->kind == PROGRESS_SLOT && (!slot_changed(live, p) || live->animated)) {
+	if (p->kind == PROGRESS_SLOT && (!slot_changed(live, p) || live->animated || live->brief)) {
 		live_tick(live);
 		return;
 	}
-	if (p->kind == PROGRESS_PULL && !pull_changed(live, p))
+	if (p->kind == PROGRESS_PULL && (!pull_changed(live, p) || live->brief))
 		return;
 	if (p->kind == PROGRESS_COPY && (!copy_changed(live, p) || live->brief))
 		return;

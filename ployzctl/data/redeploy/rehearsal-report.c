@@ -14,6 +14,8 @@ static const struct codec_field rehearsal_code_fields[] = {
 	FIELD(struct rehearsal_code, tests, CODEC_STRV,
 	      .note = "the services whose test has passed"),
 	FIELD(struct rehearsal_code, reason, CODEC_STRING),
+	FIELD(struct rehearsal_code, lookups, CODEC_STRV,
+	      .note = "the outside hosts that it has looked up, if it fails"),
 	FIELD(struct rehearsal_code, hint, CODEC_STRING),
 	FIELD(struct rehearsal_code, deploy, CODEC_STRING),
 	FIELD_END,
@@ -164,10 +166,14 @@ char **rehearsal_lines(const struct rehearsal *report, uint64_t now_usec)
 /* Returns the next step for code that fails, which the caller owns. */
 static char *failure_step(const struct rehearsal *report, const struct rehearsal_code *code)
 {
-	return xasprintf("run `ployzctl logs %s --deploy %s` to see its output; the copy reaches "
-			 "nothing outside, so make the application skip such calls while "
-			 "variable " REHEARSAL_VARIABLE " is set",
-			 report->ns, code->deploy);
+	_cleanup_free_ char *hosts = strv_join(code->lookups, ", ");
+
+	return xasprintf(
+		"run `ployzctl logs %s --deploy %s` to see its output; the copy cannot reach "
+		"%s%s, so if the application needs that, make it do without while "
+		"variable " REHEARSAL_VARIABLE " is set",
+		report->ns, code->deploy,
+		code->lookups ? "the hosts that it has looked up, " : "the outside", hosts);
 }
 
 int rehearsal_refuse_incomplete(const struct rehearsal *report)

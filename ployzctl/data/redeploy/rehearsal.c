@@ -7,6 +7,7 @@
 #include "lib/model/cluster/rehearsal-name.h"
 #include "lib/model/rules/safeguards.h"
 #include "ployzctl/client/attach/attach.h"
+#include "ployzctl/client/deploy/isolation.h"
 #include "ployzctl/client/values/values.h"
 #include "ployzctl/core/screen.h"
 #include "ployzctl/data/redeploy/redeploy.h"
@@ -311,9 +312,8 @@ static void test_services(struct rehearsing *r, const struct stage *stage)
 		rehearsal_test(&code, result);
 }
 
-/* Returns the head of the branch (borrowed), or NULL if the deploy has not committed. */
-static const struct head *judge(struct rehearsing *r, const struct stage *stage,
-				const struct deploy_task *task)
+static const struct head *judge_deploy(struct rehearsing *r, const struct stage *stage,
+				       const struct deploy_task *task)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct error *error = task->record ? task->record->failure : NULL;
@@ -339,6 +339,19 @@ static const struct head *judge(struct rehearsing *r, const struct stage *stage,
 	find_finished(r, at->head);
 	test_services(r, stage);
 	return at->head;
+}
+
+/* Returns the head of the branch (borrowed), or NULL if the deploy has not committed. */
+static const struct head *judge(struct rehearsing *r, const struct stage *stage,
+				const struct deploy_task *task)
+{
+	const uint64_t ended_usec = boot_now_usec();
+	const struct head *head = judge_deploy(r, stage, task);
+
+	if (stage->result->state == CODE_FAILS)
+		stage->result->lookups =
+			isolation_lookups(r->ctl, task->record, boot_now_usec() - ended_usec);
+	return head;
 }
 
 static struct deploy_task task_of(const struct rehearsing *r, const struct stage *stage,

@@ -23,11 +23,12 @@ enum rehearsal_state {
 /* How one revision has run in the branch. */
 struct rehearsal_code {
 	enum rehearsal_state state;
-	char **pages; /* the services that have answered their page */
-	char **tests; /* the services whose test has passed */
-	char *reason; /* why it fails, or could not be tested; or NULL */
-	char *hint;   /* the next step that belongs to `reason`, or NULL */
-	char *deploy; /* that has started it, or NULL */
+	char **pages;	/* the services that have answered their page */
+	char **tests;	/* the services whose test has passed */
+	char *reason;	/* why it fails, or could not be tested; or NULL */
+	char **lookups; /* the outside hosts that it has looked up, if it fails */
+	char *hint;	/* the next step that belongs to `reason`, or NULL */
+	char *deploy;	/* that has started it, or NULL */
 };
 struct rehearsal_migration {
 	char *service;

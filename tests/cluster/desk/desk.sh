@@ -185,7 +185,12 @@ ship_broken() {
 	ok 'every gateway serves the last good release' within 60 serves
 }
 
-# --- terminals
+# --- terminals and logs
+
+logs_briefly() {
+	ok "  and logs $(wc -l <"$work/shipped") lines, of at most 40" test "$(wc -l <"$work/shipped")" -le 40 ||
+		diag "$(cat "$work/shipped")"
+}
 
 # on_screen NAME CODE VERB…: like `operate`, on a terminal. The rows that stay, without the builder's, are in $work/screen.
 on_screen() {

@@ -42,6 +42,7 @@ set_edition proposed
 append tickets/models.py '    rating = models.IntegerField(null=True)'
 add_migration 0099_rating "migrations.AddField('ticket', 'rating', models.IntegerField(null=True))"
 ci_job 2 'the first job creates the preview'
+logs_briefly
 on "$observer" cert ca >"$work/ca.pem"
 ok 'it serves the code of the request' within 30 preview_serves proposed
 is "$(preview_http /tickets/1/attachment)" "$(head -n 1 "$work/written")" 'it has the tickets and the uploads'

@@ -73,9 +73,11 @@ like "$? $(tail -n 1 "$work/shipped")" '^6 .*API_KEY, DB_PASSWORD would return' 
 set_edition team
 edit compose.yaml 's/^  worker:$/  mailer:\n    <<: *app\n    command: celery --app desk worker --concurrency 1 --queues mail\n\n&/'
 succeeds 'the job opens a preview with a second worker' as_job preview Preview
+logs_briefly
 team_check pr-9 'db mailer redis web worker'
 succeeds 'the job removes it' as_job preview 'Remove the preview'
 succeeds 'the job deploys that change' as_job production Deploy
+like "$(cat "$work/shipped")" 'rehearsal of desk: passed' '  after a rehearsal'
 team_check desk 'db mailer redis web worker'
 
 succeeds 'Ann rolls back to her release' as_ann rollback desk --to "$first_revision"
