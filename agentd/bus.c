@@ -243,6 +243,7 @@ static struct control *control_of_order(struct agentd *agentd, const struct agen
 	fact->hash = service_hash(order->service, order->digest);
 	fact->exit_code = -1;
 	fact->internal = order->internal;
+	fact->copy = order->copy;
 	if (order->address_of)
 		fact->address = xstrdup(facts_get(agentd->facts, order->address_of)->address);
 	for (size_t i = 0; i < order->service->n_ports; i++) {

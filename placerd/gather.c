@@ -108,6 +108,7 @@ static void answer(struct gathering *g)
 		.deploy = g->request->deploy,
 		.self = g->placerd->config->daemon.machine,
 		.relocation = g->request->relocation,
+		.lineage = g->request->lineage,
 		.fills = g->request->fills,
 		.n_fills = g->request->n_fills,
 		.offsite = backups ? backups->offsite : NULL,
@@ -271,6 +272,8 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 		.deadline = bus_call_deadline(g->call),
 	};
 	inquiry_probe(&g->inquiry, &request, NULL);
+	if (g->request->lineage)
+		inquiry_measure(&g->inquiry, g->request->lineage->source);
 }
 
 size_t gather_count(const struct placerd *placerd)

@@ -1,17 +1,19 @@
-/* Inquiry: asks the members of a snapshot for their probes and their copies of volumes. */
+/* Inquiry: asks the members of a snapshot for their probes, their memory and their copies of
+ * volumes. */
 #include "placerd/placerd.h"
 
 void inquiry_clear(struct inquiry *inquiry)
 {
 	bus_scatter_cancel(steal(inquiry->probes));
 	bus_scatter_cancel(steal(inquiry->copies));
+	bus_scatter_cancel(steal(inquiry->usages));
 	if (inquiry->own)
 		probe_drop(steal(inquiry->own));
 }
 
 static void part_done(const struct inquiry *inquiry)
 {
-	if (!inquiry->own && !inquiry->probes && !inquiry->copies)
+	if (!inquiry->own && !inquiry->probes && !inquiry->copies && !inquiry->usages)
 		inquiry->done(inquiry->userdata);
 }
 
@@ -63,6 +65,35 @@ void inquiry_probe(struct inquiry *inquiry, const struct probe_request *request,
 	if (others || !inquiry->own)
 		bus_scatter_until(placerd->daemon->bus, SUBJECT_PROBE, others, request, PROBE_USEC,
 				  &inquiry->deadline, on_probe, inquiry, &inquiry->probes);
+}
+
+static void on_usage(const char *machine, const struct failure *failure, void *usage,
+		     void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+
+	if (!machine) {
+		inquiry->usages = NULL;
+		part_done(inquiry);
+	} else if (failure) {
+		log_write(LOG_INFO, NULL, "cannot measure the memory of machine %s: %s", machine,
+			  failure->message);
+	} else {
+		snapshot_member(inquiry->snapshot, machine)->usage =
+			codec_copy(&machine_usage_schema, usage);
+	}
+}
+
+void inquiry_measure(struct inquiry *inquiry, const char *source)
+{
+	char *namespaces[] = { (char *)source, NULL };
+	const struct usage_request request = { .namespaces = namespaces, .for_copy = true };
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	for (size_t i = 0; i < inquiry->snapshot->n_members; i++)
+		strv_push(&machines, xstrdup(inquiry->snapshot->members[i].member->id));
+	bus_scatter_until(inquiry->placerd->daemon->bus, SUBJECT_AGENT_USAGE, machines, &request,
+			  PROBE_USEC, &inquiry->deadline, on_usage, inquiry, &inquiry->usages);
 }
 
 static void on_copies(const char *machine, const struct failure *failure, void *listed,

@@ -106,12 +106,14 @@ struct inquiry {
 	void *userdata;
 	struct deadline deadline; /* of the request that it serves */
 	bool unprobed;		  /* all members are asked for their copies */
-	struct bus_scatter *probes, *copies;
+	struct bus_scatter *probes, *copies, *usages;
 	struct probing *own; /* probe of this machine, made without the bus */
 };
 /* `absent`, which may be NULL, are not asked. */
 void inquiry_probe(struct inquiry *inquiry, const struct probe_request *request,
 		   char *const *absent);
+/* Has the members measure their spare memory and the instances of `source`. */
+void inquiry_measure(struct inquiry *inquiry, const char *source);
 /* Asks the members whose probes show an engine. */
 void inquiry_list_copies(struct inquiry *inquiry, const struct volume_list *request, uint64_t usec);
 void inquiry_clear(struct inquiry *inquiry);

@@ -54,6 +54,7 @@ void snapshot_free(struct snapshot *s)
 		probe_free(s->members[i].probe);
 		free(s->members[i].probe_error);
 		volume_listed_free(s->members[i].copies);
+		machine_usage_free(s->members[i].usage);
 		liveness_clear(&s->members[i].liveness);
 	}
 	free(s->namespaces);

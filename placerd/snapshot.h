@@ -31,6 +31,7 @@ struct member_entry {
 	struct probe *probe;	      /* set by gather.c; NULL: the machine did not answer */
 	char *probe_error;	      /* why `probe` is NULL */
 	struct volume_listed *copies; /* of the planned namespace, from gather.c; NULL: not known */
+	struct machine_usage *usage;  /* for a new copy, of its source; NULL: not known */
 	/* Set by gather.c if `probe` is NULL, and the namespace has a slot or a volume there. */
 	struct liveness liveness;
 };

@@ -32,6 +32,7 @@ void views_make(struct views *views, const struct snapshot *s, const char *own)
 			.probe = s->members[i].probe,
 			.probe_error = s->members[i].probe_error,
 			.copies = s->members[i].copies,
+			.usage = s->members[i].usage,
 			.liveness = &s->members[i].liveness,
 		};
 	view_namespaces(views, s, own);

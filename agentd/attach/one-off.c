@@ -70,7 +70,8 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 					   .secrets = order->secrets,
 					   .n_secrets = order->n_secrets,
 					   .digest = order->digest,
-					   .internal = order->internal };
+					   .internal = order->internal,
+					   .copy = order->copy || order->internal };
 	one_off->name = container_run_name(&one_off->run);
 	one_off->data = one_off_data_new(one_off->client, request, order, one_off->name);
 }

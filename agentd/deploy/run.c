@@ -31,7 +31,7 @@ struct run {
 	struct timer *limit;
 	bool unknown; /* the engine may have created the container, or may still do so */
 	bool started, ended;
-	bool timed_out;
+	bool timed_out, oom_killed;
 	bool cancelled; /* its deploy has ended or has requested its removal */
 };
 
@@ -123,6 +123,7 @@ void runs_publish(struct facts *facts, const struct agent_run *order, const char
 		fact->digest = xstrdup(order->digest);
 		fact->exit_code = -1;
 		fact->internal = order->internal;
+		fact->copy = order->copy;
 		fact = facts_add(facts, fact);
 	}
 	free(fact->container);
@@ -289,11 +290,12 @@ static void end_with(struct run *run, int64_t code, bool oom)
 		end(run, RAN_DONE, 0, NULL);
 	} else {
 		_cleanup_free_ char *ended =
-			container_exit_text(pre_deploy->command[0], code, oom,
+			container_exit_text(pre_deploy->command[0], code, oom, run->order->copy,
 					    run->runs->agentd->engine->podman, run->order->service);
 		_cleanup_free_ char *quote = quotes_add(run->runs->agentd, run->order->command.ns,
 							run->order->command.epoch, last ?: "");
 
+		run->oom_killed = oom || (run->order->copy && code == EXIT_KILLED);
 		end(run, RAN_FAILED, code,
 		    xasprintf("%s%s%s%s", ended, skipped, last ? "; its last line: " : "", quote));
 	}
@@ -713,6 +715,7 @@ void runs_order(struct runs *runs, const struct agent_run *order, struct agent_r
 	}
 	ret->state = run->state;
 	ret->exit_code = run->exit_code;
+	ret->oom_killed = run->oom_killed;
 	ret->reason = xstrdup(run->reason);
 	ret->hint = xstrdup(run->hint ?: engine_disk_hint(run->reason));
 }

@@ -211,14 +211,18 @@ void container_read(const json_t *json, const char *network, struct container_se
 	ret->command->slot = INSTANCE_RUN_SLOT;
 }
 
-char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
+char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool copy, bool podman,
 			  const struct service *service)
 {
 	const char *cause = "";
 
 	/* Podman has no OOM event, and Podman 4 does not always show an OOM kill in an inspection.
 	 */
-	if (oom)
+	if (copy && oom)
+		cause = " was killed by the kernel for lack of memory (OOM), and";
+	else if (copy && exit_code == EXIT_KILLED)
+		cause = " was killed, probably by the kernel for lack of memory (OOM), and";
+	else if (oom)
 		cause = " exceeded its memory limit (OOM) and";
 	else if (podman && exit_code == EXIT_KILLED && service_memory_limit(service))
 		cause = " was killed, possibly for exceeding its memory limit (OOM), and";

@@ -9,6 +9,7 @@
 
 /* Makes the OOM killer kill containers before the machine's own processes. */
 #define OOM_SCORE 500
+#define COPY_OOM_SCORE 1000
 #define LABEL "ployz."
 
 char *container_run_name(const struct agent_run *order)
@@ -194,11 +195,17 @@ static void set_limits(const struct service *service, const struct container_con
 		       json_t *host)
 {
 	const struct resources *resources = &service->resources;
+	const struct copy_memory *copy = context->copy;
 	double cpus = MAX2(resources->cpus, resources->cpu_limit);
 	uint64_t memory = service_memory_limit(service)
 				  ?: context->limits_memory ? context->memory / 2
 							    : 0;
 
+	/* It holds also while agentd cannot set the limit that the copies share. */
+	if (copy && copy->limit_bytes && (!memory || memory > (uint64_t)copy->limit_bytes))
+		memory = (uint64_t)copy->limit_bytes;
+	if (copy && copy->parent)
+		json_object_set_new(host, "CgroupParent", json_string(copy->parent));
 	/* Docker refuses a limit above the number of CPUs. */
 	if (context->cpus > 0)
 		cpus = MIN2(cpus, (double)context->cpus);
@@ -212,7 +219,8 @@ static void set_limits(const struct service *service, const struct container_con
 	if (resources->shm_size)
 		json_object_set_new(host, "ShmSize", json_integer((json_int_t)resources->shm_size));
 	json_object_set_new(host, "Ulimits", ulimits_of(resources, context));
-	json_object_set_new(host, "OomScoreAdj", json_integer(OOM_SCORE));
+	json_object_set_new(host, "OomScoreAdj",
+			    json_integer(copy ? COPY_OOM_SCORE : OOM_SCORE));
 }
 
 /* Without NET_RAW, ping needs ICMP sockets. Docker lets every group open them, and Podman at most

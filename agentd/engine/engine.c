@@ -303,6 +303,8 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->cpus = json_integer_value(json_object_get(answer->json, "NCPU"));
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
+	engine->systemd =
+		streq(json_string_value(json_object_get(answer->json, "CgroupDriver")), "systemd");
 	engine->apparmor = lists(json_object_get(answer->json, "SecurityOptions"), "name=apparmor");
 	engine->remaps = engine_api_remaps(answer->json);
 	follow_live_restore(engine, answer->json);

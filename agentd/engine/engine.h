@@ -5,6 +5,7 @@
 
 #include <sys/queue.h>
 
+#include "agentd/engine/copy-memory.h"
 #include "lib/codec/tar.h"
 #include "lib/model/rules/engine-api.h"
 #include "lib/ployz.h"
@@ -87,13 +88,14 @@ struct engine {
 	char *unsupported; /* the next step if there is no common API version, otherwise NULL */
 	char *version;
 	char *arch;
-	char *root;	 /* the engine's data directory */
-	char *images;	 /* containerd's directory if that is on another disk, otherwise NULL */
+	char *root;	   /* the engine's data directory */
+	char *images;	   /* containerd's directory if that is on another disk, otherwise NULL */
 	bool seeks_images; /* no container has shown that directory yet */
-	char *error;	 /* why the engine is unreachable */
-	uint64_t memory; /* total memory of the machine, bytes */
+	char *error;	   /* why the engine is unreachable */
+	uint64_t memory;   /* total memory of the machine, bytes */
 	int64_t cpus;
 	bool limits_memory, limits_pids; /* the kernel supports these limits */
+	bool systemd;			 /* it has systemd manage its cgroups */
 	char **unenforced;		 /* keys of `resources` that the kernel cannot enforce */
 	char **cdi_directories;		 /* NULL: it cannot use CDI devices */
 	struct engine_request *info;
@@ -231,7 +233,8 @@ struct container_context {
 	int64_t cpus;			 /* of the machine; 0: unknown */
 	/* This process's hard limits; the engine may be unable to grant higher ones. */
 	uint64_t nofile, nproc;
-	const char *hostname; /* as in struct agent_start */
+	const char *hostname;		/* as in struct agent_start */
+	const struct copy_memory *copy; /* NULL unless the namespace is a copy */
 };
 /* Whether the service's host name is kept from Docker's resolver. The container then mounts the
  * files `hostname` and `hosts` of context->files. */
@@ -309,11 +312,6 @@ struct container_seen {
 };
 void container_read(const json_t *json, const char *network, struct container_seen *ret);
 void container_clear(struct container_seen *seen);
-#define EXIT_KILLED 137 /* 128 + SIGKILL, the signal that the OOM killer sends */
-/* Describes an exit as "`subject` ended with exit code N", and mentions the memory limit if an OOM
- * kill is certain (`oom`) or possible. `service` may be NULL. The caller frees the result. */
-char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool podman,
-			  const struct service *service);
 
 /* --- conflicts.c (pure): whether two services need the same exclusive host port or volume */
 /* Returns NULL if `name` is NULL or unknown. */

@@ -559,7 +559,7 @@ static void ask_stop(struct control *control, engine_fn fn)
 	control->hangs = false;
 	control->in_grace = seconds > 0;
 	/* Podman may report the stop only after the run has been judged. */
-	control->signalled |= control->fact->job;
+	control->signalled |= control->fact->job || control->fact->copy;
 	engine_ask(control->agentd->engine, "POST", path, NULL,
 		   ENGINE_USEC + (uint64_t)seconds * 1000000, fn, control, &control->request);
 }

@@ -147,13 +147,29 @@ static void arm_restart(struct control *control)
 bool control_may_hide_oom(const struct control *control, int64_t exit_code)
 {
 	return exit_code == EXIT_KILLED && !control->oom && !control->engine_restarts &&
-	       service_memory_limit(control->service);
+	       (service_memory_limit(control->service) || control->fact->copy);
+}
+
+/* Podman, and Docker without a memory controller, do not report a kill by the kernel. It is the
+ * usual cause if the process of a copy is killed without a signal from the engine. */
+static bool is_unsignalled_copy(const struct control *control)
+{
+	return control->fact->copy && !control->signalled && control->events == EVENTS_SEEN;
+}
+
+static void note_kill(struct control *control)
+{
+	if (control->fact->oom_killed)
+		return;
+	control->fact->oom_killed = true;
+	facts_touch(control->agentd->facts, control->fact);
 }
 
 char *control_exit_text(const struct control *control, int64_t exit_code)
 {
 	return container_exit_text("its process", exit_code, control->oom,
-				   control->agentd->engine->podman, control->service);
+				   is_unsignalled_copy(control), control->agentd->engine->podman,
+				   control->service);
 }
 
 static void replace_prefix(char **text, const char *old, const char *new)
@@ -173,6 +189,7 @@ void control_oom(struct control *control)
 
 	control->oom = true;
 	control->oom_usec = boot_now_usec();
+	note_kill(control);
 	if (!control->killed)
 		return;
 	old = fact->ended;
@@ -299,6 +316,8 @@ bool control_died(struct control *control, int64_t exit_code)
 	control->confirming = false;
 	control->killed = exit_code == EXIT_KILLED;
 	control->exit_seen = true;
+	if (control->oom || (control->killed && is_unsignalled_copy(control)))
+		note_kill(control);
 	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
 		free(fact->ended);
 		fact->ended = steal(ended);

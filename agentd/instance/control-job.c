@@ -87,8 +87,10 @@ void control_job_describe(const struct control *control, struct instance *instan
 	if (instance->running)
 		return;
 	instance->exit_code = control->job.exit_code;
+	instance->oom_killed |= control->oom;
 	free(instance->reason);
 	instance->reason = container_exit_text("its last run", instance->exit_code, control->oom,
+					       instance->copy && !control->signalled,
 					       control->agentd->engine->podman, control->service);
 }
 

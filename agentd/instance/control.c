@@ -108,6 +108,7 @@ void control_describe_order(struct control *control, const struct agent_start *o
 	control_describe(control, order->service, VOLUME_SET(order));
 	control->may_fail = order->may_fail;
 	control->fact->internal |= order->internal;
+	control->fact->copy |= order->copy;
 	if (!control->expected)
 		control->expected = codec_copy(&port_checks_schema, order->expected);
 	if (!control->fact->hostname)

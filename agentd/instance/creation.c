@@ -19,6 +19,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	_cleanup_free_ char *machine_resolver = files_read_resolver();
 	_cleanup_(secrets_forget) struct pairs opened = { NULL, 0 };
 	struct container_context context;
+	struct copy_memory copy;
 	json_t *body = NULL;
 	int r;
 
@@ -30,6 +31,10 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		return NULL;
 	}
 	container_context_fill(agentd, &context);
+	if (start ? start->copy : run->copy) {
+		copy = copy_group_limit(agentd->engine, CGROUP_ROOT);
+		context.copy = &copy;
+	}
 	context.image = what->image;
 	context.files = files;
 	context.address = what->address;

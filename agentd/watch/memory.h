@@ -28,6 +28,7 @@ struct memory_watch {
 	enum memory_state state;
 	struct machine_usage *usage; /* of the instances; NULL: not measured */
 	uint64_t next_usec;	     /* of the next measurement; boot-time clock */
+	int copy_error;		     /* as in struct copy_memory */
 };
 void memory_watch_poll(struct agentd *agentd);
 void memory_watch_check(const struct memory_watch *watch, struct problem_list *list);

@@ -17,6 +17,34 @@ static int64_t member(const json_t *object, const char *key)
 	return json_is_integer(value) ? json_integer_value(value) : USAGE_UNKNOWN;
 }
 
+/* The kernel's lists of anonymous pages include shared memory, such as a database's buffers. */
+static int64_t held_bytes(const json_t *kinds)
+{
+	int64_t sum = USAGE_UNKNOWN;
+
+	add(&sum, MAX2(member(kinds, "active_anon"), member(kinds, "total_active_anon")));
+	add(&sum, MAX2(member(kinds, "inactive_anon"), member(kinds, "total_inactive_anon")));
+	add(&sum, MAX2(member(kinds, "unevictable"), member(kinds, "total_unevictable")));
+	return sum > 0 ? sum : USAGE_UNKNOWN;
+}
+
+/* Processes share pages, so a sum would count a database's buffers once for each connection. */
+int64_t usage_read_processes(const json_t *top)
+{
+	const json_t *process;
+	int64_t most = USAGE_UNKNOWN, kilobytes;
+	size_t i;
+
+	json_array_foreach (json_object_get(top, "Processes"), i, process) {
+		const char *last =
+			json_string_value(json_array_get(process, json_array_size(process) - 1));
+
+		if (last && int_parse(last, 0, COUNTER_MAX, &kilobytes) == 0)
+			most = MAX2(most, kilobytes * 1024);
+	}
+	return most;
+}
+
 /* The engines report 0 for CPU time and memory that the kernel does not account for. */
 void usage_read_container(const json_t *stats, struct resource_use *usage)
 {
@@ -36,6 +64,7 @@ void usage_read_container(const json_t *stats, struct resource_use *usage)
 		usage->cpu_usec = cpu_usec;
 	if (bytes > 0)
 		usage->memory_bytes = cache > 0 && cache < bytes ? bytes - cache : bytes;
+	usage->held_bytes = held_bytes(kinds);
 	json_object_foreach (links, name, link) {
 		add(&usage->received_bytes, member(link, "rx_bytes"));
 		add(&usage->sent_bytes, member(link, "tx_bytes"));

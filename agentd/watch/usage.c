@@ -13,6 +13,7 @@ struct measurement {
 	usage_fn fn;
 	void *userdata;
 	struct machine_usage answer;
+	bool for_copy;
 	size_t next, pending;
 	uint64_t until; /* boot-time clock */
 };
@@ -29,6 +30,37 @@ static void note_error(struct measurement *measurement, const char *instance, co
 		measurement->answer.error = xasprintf("cannot measure %s: %s", instance, why);
 }
 
+static void on_processes(const struct engine_answer *answer, void *userdata)
+{
+	_cleanup_free_ struct sample *sample = userdata;
+
+	if (engine_ok(answer))
+		sample->instance->usage.held_bytes = usage_read_processes(answer->json);
+	else if (answer->status != 404 && answer->status != 409)
+		note_error(sample->measurement, sample->instance->instance, answer->message);
+	sample->measurement->pending--;
+	advance(sample->measurement);
+}
+
+/* Podman's statistics do not tell the page cache apart, and without a memory controller there are
+ * none. */
+static bool ask_processes(struct sample *sample)
+{
+	const struct measurement *measurement = sample->measurement;
+	struct engine *engine = measurement->agentd->engine;
+	const uint64_t now = boot_now_usec();
+	_cleanup_free_ char *path = NULL;
+
+	if (!measurement->for_copy || sample->instance->usage.held_bytes != USAGE_UNKNOWN ||
+	    now >= measurement->until)
+		return false;
+	path = xasprintf("/containers/%s/top?ps_args=%s", sample->instance->instance,
+			 engine->podman ? "rss" : "-o%20pid,rss");
+	engine_ask(engine, "GET", path, NULL, MAX2(measurement->until - now, 1000), on_processes,
+		   xmemdup(sample, sizeof(*sample)), NULL);
+	return true;
+}
+
 static void on_stats(const struct engine_answer *answer, void *userdata)
 {
 	_cleanup_free_ struct sample *sample = userdata;
@@ -40,6 +72,8 @@ static void on_stats(const struct engine_answer *answer, void *userdata)
 		note_error(sample->measurement, sample->instance->instance,
 			   engine_ok(answer) ? "the engine's statistics are invalid"
 					     : answer->message);
+	if (ask_processes(sample))
+		return;
 	sample->measurement->pending--;
 	advance(sample->measurement);
 }
@@ -115,9 +149,13 @@ void usage_measure(struct agentd *agentd, const struct usage_request *request, u
 	*measurement = (struct measurement){ .agentd = agentd,
 					     .fn = fn,
 					     .userdata = userdata,
+					     .for_copy = request && request->for_copy,
 					     .until = boot_now_usec() + MEASURE_USEC };
 	codec_init(&machine_usage_schema, &measurement->answer);
 	add_machine(&measurement->answer, agentd->engine);
+	if (measurement->for_copy)
+		measurement->answer.spare_bytes =
+			copy_group_measure(agentd->engine, CGROUP_ROOT).spare_bytes;
 	if (!agentd->adopted)
 		note_error(measurement, "the instances", "the engine has not listed them");
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {

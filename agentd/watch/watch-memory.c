@@ -1,17 +1,8 @@
-/* Reports low memory, and has the instances measured while it is low. */
+/* Reports low memory, has the instances measured while it is low, and keeps the limit of the copies
+ * current. */
 #include "agentd/agentd.h"
 
 #define MEASURE_USEC (30 * 1000000ULL)
-#define PROC_MAX_BYTES (1U << 16)
-
-/* A kernel without pressure figures has no such file. */
-static char *read_proc(const char *name)
-{
-	_cleanup_free_ char *path = xasprintf("%s/%s", getenv("PLOYZ_PROC") ?: "/proc", name);
-	char *text = NULL;
-
-	return file_read(path, PROC_MAX_BYTES, &text, NULL) < 0 ? NULL : text;
-}
 
 static void on_measured(const struct machine_usage *usage, void *userdata)
 {
@@ -21,12 +12,34 @@ static void on_measured(const struct machine_usage *usage, void *userdata)
 	watch->usage = codec_copy(&machine_usage_schema, usage);
 }
 
+static void find_copy(struct instance *fact, void *found)
+{
+	*(bool *)found |= fact->copy;
+}
+
+static void limit_copies(struct agentd *agentd)
+{
+	bool has_copy = false;
+	int error = 0;
+
+	facts_each(agentd->facts, find_copy, &has_copy);
+	if (!has_copy)
+		return;
+	error = copy_group_limit(agentd->engine, CGROUP_ROOT).error;
+	if (error && error != agentd->memory_watch.copy_error)
+		log_warning("cannot limit the memory that the copies share below " CGROUP_ROOT
+			    ": %s; each of their containers keeps its own limit",
+			    strerror(-error));
+	agentd->memory_watch.copy_error = error;
+}
+
 void memory_watch_poll(struct agentd *agentd)
 {
 	struct memory_watch *watch = &agentd->memory_watch;
-	_cleanup_free_ char *meminfo = read_proc("meminfo"),
-			    *pressure = read_proc("pressure/memory");
+	_cleanup_free_ char *meminfo = copy_group_read_proc("meminfo"),
+			    *pressure = copy_group_read_proc("pressure/memory");
 
+	limit_copies(agentd);
 	watch->figures = memory_parse(meminfo, pressure);
 	watch->state = memory_judge(&watch->figures, watch->state);
 	if (watch->state == MEMORY_GOOD) {

@@ -96,6 +96,9 @@ void usage_serve(struct bus_call *call, void *request, void *userdata);
 /* --- usage-read.c: both leave a value unchanged if it is not accounted for */
 /* Reads the engine's statistics of a container. */
 void usage_read_container(const json_t *stats, struct resource_use *usage);
+/* Returns the bytes of the largest process in the engine's list, whose last column is the resident
+ * size, or USAGE_UNKNOWN. */
+int64_t usage_read_processes(const json_t *top);
 /* Reads the machine's counters from proc/ and sys/ below `root`. */
 void usage_read_machine(const char *root, struct resource_use *usage);
 

@@ -108,6 +108,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.filled = filled,
 		.report_listening = ordering_awaits_listening(r, c),
 		.internal = rollout_is_internal(r),
+		.copy = rollout_lineage(r),
 	};
 
 	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))

@@ -199,6 +199,7 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 	const struct instance *instance = answer->instance;
 	int64_t exits = 0;
 
+	r->oom_killed |= instance->oom_killed && c->action != SLOT_KEEP;
 	if (answer->crash && answer->crash->lines && !crashes->printed)
 		print_output(r, c, answer->crash->lines);
 	if (instance->finished || instance->state > INSTANCE_UNREADY || is_recovery(r, c)) {

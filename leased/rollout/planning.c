@@ -23,6 +23,7 @@ static struct plan_request request_for(const struct rollout *r, uint64_t head)
 		.takeover = r->request->takeover,
 		.for_good = r->request->for_good,
 		.relocation = r->request->relocation,
+		.lineage = r->request->lineage,
 		.fills = lineage ? lineage->volumes : r->request->fills,
 		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,
 	};

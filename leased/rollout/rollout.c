@@ -176,6 +176,9 @@ enum phase_result rollout_fail_reason(struct rollout *r, const char *step, const
 	message = xvasprintf(format, args);
 	va_end(args);
 	reason = next_strip(message, step);
+	if (r->oom_killed)
+		hint = "free memory on that machine, or raise the service's limit if it has one, "
+		       "then " NEXT_DEPLOY;
 	if (strcasestr(message, strerror(ENOSPC)))
 		hint = "free up space on that machine, then " NEXT_DEPLOY;
 	return rollout_failf(r, FAILURE_FAILED, step ?: hint, "%s", reason);
@@ -348,6 +351,7 @@ void rollout_conclude(struct rollout *r)
 	if (failure_is_set(&r->failure)) {
 		r->record->failure = error_from_failure(&r->failure);
 		r->record->failure->code = (int)end_code(r);
+		r->record->oom_killed = r->oom_killed;
 		operation_adapt_record(r->request->verb, r->record);
 	}
 	change_phase(r, end_phase(r), r->failure.message ? r->failure.message : r->outcome);

@@ -66,6 +66,7 @@ static void ask(struct rollout *r, struct run *run)
 		.new_paths = c->slot->new_paths,
 		.filled = filled,
 		.internal = rollout_is_internal(r),
+		.copy = rollout_lineage(r),
 	};
 
 	rollout_command(r, &request.command);
@@ -158,6 +159,7 @@ static enum phase_result take(struct rollout *r, struct run *run)
 		run->state = RUN_DONE;
 		return PHASE_DONE;
 	}
+	r->oom_killed |= ran->oom_killed;
 	if (ran->state == RAN_FAILED)
 		return rollout_fail_reason(
 			r, ran->hint, "correct the command or the image, then " NEXT_DEPLOY,

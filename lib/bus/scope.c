@@ -98,7 +98,8 @@ static size_t namespaces_of(enum subject_id subject, void *request,
 	const struct named_namespace all[NAMESPACES_MAX] = {
 		{ ns ? *ns : NULL, false },
 		{ inner_string(schema, request, "manifest", "namespace"), false },
-		{ inner_string(schema, request, "lineage", "source"), subject == SUBJECT_BRANCH },
+		{ inner_string(schema, request, "lineage", "source"),
+		  subject == SUBJECT_BRANCH || subject == SUBJECT_PLAN },
 		{ inner_string(schema, request, "original", "namespace"),
 		  subject == SUBJECT_AGENT_REBIND || subject == SUBJECT_AGENT_OPEN },
 	};

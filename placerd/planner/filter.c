@@ -1,5 +1,6 @@
 /* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
 #include "lib/model/rules/domain.h"
+#include "placerd/planner/copy-memory.h"
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
@@ -380,6 +381,7 @@ static const struct {
 	[FILTER_PORT] = { by_port, false, ".publish" },
 	[FILTER_MEMORY] = { by_memory, false, ".resources.memory" },
 	[FILTER_CPUS] = { by_cpus, false, ".resources.cpus" },
+	[FILTER_COPY_MEMORY] = { copy_memory_filter, false, "" },
 };
 
 static bool is_waived(const struct placing *placing, const struct host *host, enum filter filter)

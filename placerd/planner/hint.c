@@ -1,4 +1,5 @@
 /* Hint (pure): words the next step for a slot or a volume that a machine cannot take. */
+#include "placerd/planner/copy-memory.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/rules/copy-ranking.h"
@@ -240,6 +241,8 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 		return hint_room(placing, host, "less memory");
 	case FILTER_CPUS:
 		return hint_room(placing, host, "fewer CPUs");
+	case FILTER_COPY_MEMORY:
+		return copy_memory_hint(placing, host);
 	case FILTER_COUNT:
 		break;
 	}

@@ -1,5 +1,6 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
+#include "placerd/planner/copy-memory.h"
 #include "placerd/planner/branch-values.h"
 #include "placerd/planner/reruns.h"
 #include "placerd/planner/old-writers.h"
@@ -303,6 +304,7 @@ static void plan_slots(struct planning *planning)
 			placing_of(planning, &manifest->services[i]);
 	diff_plan(planning);
 	paths_find(planning);
+	copy_memory_plan(planning);
 	if (!quota_check_limits(planning))
 		return;
 	if (planning->input->relocation)

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_PLACERD_PLANNER_H
 #define PLOYZ_PLACERD_PLANNER_H
 
+#include "lib/model/cluster/usage.h"
 #include "lib/model/rules/liveness.h"
 #include "lib/ployz.h"
 #include "placerd/planner/image.h"
@@ -17,6 +18,7 @@ struct machine_view {
 	const char *probe_error;	    /* why the machine did not answer */
 	const struct volume_listed *copies; /* as in struct member_entry */
 	const struct liveness *liveness;    /* likewise; never NULL without `probe` */
+	const struct machine_usage *usage;  /* likewise; may be NULL */
 	bool is_assumed_lost;		    /* by a recovery's plan, even if it has answered */
 };
 /* The planner's input for another namespace; all fields are borrowed. */
@@ -45,6 +47,7 @@ struct plan_input {
 	const char *deploy; /* requesting deploy, whose reservations are ignored; or NULL */
 	const char *self;   /* the planning machine, or NULL */
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
+	const struct lineage *lineage;	     /* of a new copy, or NULL */
 	const struct fill *fills;
 	size_t n_fills;
 	const struct offsite_state *offsite; /* this field and the next: see struct copy_search */
@@ -61,6 +64,7 @@ struct host {
 	const struct machine_view *view;
 	const struct region *region; /* NULL (unrestricted) if the region has no record */
 	int64_t memory_left;	     /* bytes; negative if the machine is overcommitted */
+	int64_t copy_bytes;	     /* of memory, which the new copy needs on it */
 	double cpus_left;
 	int64_t addresses_left;	    /* on the containers' network */
 	size_t instances;	    /* instances that run or will run on it */
@@ -124,8 +128,10 @@ struct placing {
 	/* The machine of a slot that cannot move, or NULL. Its life cycle and its region do not
 	 * rule it out, and neither does an unchanged `placement`. */
 	const struct host *tolerated;
-	bool *near_data;   /* for each host; NULL until choose_is_near_data() needs it */
-	bool with_volumes; /* the volumes move too, so they rule out no machine */
+	bool *near_data;    /* for each host; NULL until choose_is_near_data() needs it */
+	int64_t copy_bytes; /* of memory, which an instance of a new copy needs */
+	bool is_charged;    /* the machine of its volumes has been charged with that */
+	bool with_volumes;  /* the volumes move too, so they rule out no machine */
 	bool bystander; /* the deploy has fills, and changes neither the service nor its volumes */
 };
 
@@ -224,6 +230,7 @@ enum filter {
 	FILTER_PORT,
 	FILTER_MEMORY,
 	FILTER_CPUS,
+	FILTER_COPY_MEMORY,
 	FILTER_COUNT,
 };
 /* Returns the first filter that the machine fails, or FILTER_COUNT if it passes all. If `ret_why`

@@ -1,5 +1,6 @@
 /* Adds the row of one slot to the plan: kept, replaced on its machine, or started (pure decision).
  */
+#include "placerd/planner/copy-memory.h"
 #include "placerd/planner/choose.h"
 #include "placerd/planner/hazards.h"
 #include "placerd/planner/overlap.h"
@@ -217,6 +218,7 @@ void slots_start(struct placing *placing, int64_t number, const struct slot *slo
 	row->why = xstrdup(why);
 	if (old)
 		set_update(placing, row, host_instance(host, old));
+	copy_memory_take(placing, host);
 	host_take(host, ns_of(placing), placing->service);
 	settle(placing, row);
 }

@@ -22,7 +22,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             headers = {'Connection': 'upgrade', 'Upgrade': 'websocket', 'Sec-WebSocket-Accept': ACCEPT, 'X-Got': got}
         else:
             status, body = 302 if self.path == '/away' else 200, got.encode()
-            headers = {'Location': '/', 'Content-Length': len(body), 'Set-Cookie': 'app=1', 'Cache-Control': 'max-age=60'}
+            headers = {'Location': '/', 'Content-Length': len(body), 'Set-Cookie': 'app=1',
+                       'Cache-Control': 'max-age=60'}
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name, value)

@@ -17,6 +17,8 @@ bool usage_covers(const struct usage_request *request, const char *ns)
 static const struct codec_field usage_request_fields[] = {
 	FIELD(struct usage_request, namespaces, CODEC_STRV,
 	      .note = "names and patterns; * means all except system"),
+	FIELD(struct usage_request, for_copy, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "also measure held_bytes and spare_bytes"),
 	FIELD_END,
 };
 const struct codec_schema usage_request_schema = SCHEMA(usage_request);
@@ -27,6 +29,7 @@ static const struct codec_field resource_use_fields[] = {
 	MEASURED(struct resource_use, cpu_usec, "since the start; absent: not accounted for"),
 	MEASURED(struct resource_use, memory_bytes, "without the cache that the kernel can drop"),
 	MEASURED(struct resource_use, memory_limit_bytes, "for a machine, all of its memory"),
+	MEASURED(struct resource_use, held_bytes, "memory without any page cache"),
 	MEASURED(struct resource_use, received_bytes, "since the start"),
 	MEASURED(struct resource_use, sent_bytes, "since the start"),
 	FIELD_END,
@@ -47,6 +50,7 @@ static const struct codec_schema instance_usage_schema = SCHEMA(instance_usage);
 static const struct codec_field machine_usage_fields[] = {
 	FIELD(struct machine_usage, usage, CODEC_STRUCT, .schema = &resource_use_schema),
 	MEASURED(struct machine_usage, cpus, "number of processors"),
+	MEASURED(struct machine_usage, spare_bytes, "memory that further copies may use"),
 	MEASURED(struct machine_usage, disk_bytes, "size of the engine's file system"),
 	MEASURED(struct machine_usage, disk_free_bytes, "free space on it"),
 	MEASURED(struct machine_usage, image_disk_bytes, "size of another one that has the images"),

@@ -9,6 +9,7 @@
 
 struct usage_request {	   /* agentd.usage */
 	char **namespaces; /* as for operator_list_matches() */
+	bool for_copy;	   /* the answer gets `spare_bytes`, and all `held_bytes` */
 };
 /* Whether the request includes the namespace. */
 bool usage_covers(const struct usage_request *request, const char *ns);
@@ -18,6 +19,7 @@ struct resource_use {
 	int64_t at_ms; /* when it was measured, since the epoch */
 	int64_t cpu_usec;
 	int64_t memory_bytes, memory_limit_bytes;
+	int64_t held_bytes; /* anonymous, shared and locked memory; no page cache */
 	int64_t received_bytes, sent_bytes;
 };
 struct instance_usage {
@@ -28,6 +30,7 @@ struct instance_usage {
 struct machine_usage {
 	struct resource_use usage;
 	int64_t cpus;
+	int64_t spare_bytes; /* the memory that further copies may use */
 	int64_t disk_bytes, disk_free_bytes;
 	int64_t image_disk_bytes, image_disk_free_bytes; /* if the images are on another disk */
 	struct instance_usage *instances;

@@ -154,6 +154,7 @@ struct agent_start {
 	char **filled;	       /* those of `new_volumes` that have got the files of the images */
 	bool report_listening; /* the answers get `listens` */
 	bool internal;	       /* as in struct lineage */
+	bool copy;	       /* its namespace has a lineage */
 };
 /* The end of a container's output. It is never stored. */
 struct excerpt {
@@ -203,6 +204,7 @@ struct agent_run {
 	char **filled;	  /* as in struct agent_start */
 	bool create_only; /* the container only fills its new volumes, and is not started */
 	bool internal;	  /* as in struct lineage */
+	bool copy;	  /* as in struct agent_start */
 };
 enum ran_state { RAN_RUNNING, RAN_DONE, RAN_FAILED };
 extern const char *const ran_state_names[];
@@ -210,7 +212,8 @@ struct agent_ran {
 	int state; /* enum ran_state */
 	int64_t exit_code;
 	char *reason;
-	char *hint; /* the next step, with which the reason may also end, or NULL */
+	char *hint;	 /* the next step, with which the reason may also end, or NULL */
+	bool oom_killed; /* as in struct instance */
 };
 /* agentd.list is read-only. agentd.fence takes only a struct agent_command; agentd stores the
  * command's epoch before answering. */

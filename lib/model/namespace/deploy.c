@@ -198,6 +198,8 @@ static const struct codec_field deploy_fields[] = {
 	FIELD_LIST(struct deploy, starts, n_starts, CODEC_LIST, &slot_start_schema,
 		   .note = "the first 200 new instances"),
 	FIELD(struct deploy, failure, CODEC_POINTER, .schema = &error_schema),
+	FIELD(struct deploy, oom_killed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it has failed after the kernel had killed a process for lack of memory"),
 	FIELD(struct deploy, at, CODEC_STRING),
 	FIELD_END,
 };

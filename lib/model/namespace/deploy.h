@@ -122,6 +122,7 @@ struct deploy {
 	struct slot_start *starts;
 	size_t n_starts;
 	struct error *failure;
+	bool oom_killed; /* it has failed after the kernel had killed one of its processes */
 	char *at; /* when this record was written */
 };
 DEFINE_MODEL(deploy);

@@ -86,6 +86,9 @@ struct instance {
 	char *hostname; /* the name that its deploy has chosen, or NULL; see hostname.h */
 	bool retiring;	/* it is replaced, and agentd removes it when its process has ended */
 	bool internal;	/* it belongs to an internal branch */
+	bool copy;	/* as in struct agent_start */
+	/* The kernel has killed one of its processes for lack of memory; kept across restarts. */
+	bool oom_killed;
 	/* Only in agentd's answers, and never stored: the volumes that it can write to. */
 	char **writes;
 	/* The same for the unmounted VOLUMEs of its image that have data: path → name as a volume.

@@ -204,6 +204,9 @@ struct plan {
 	char **migrations;
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
+	/* For a new copy: a machine that lacks the memory for the services of the volumes that it
+	 * would get, and then the other machines that lack that much. */
+	char **lack_memory;
 	char **near;	   /* the services that get `near` in the head */
 	char *digest;	   /* set only by `ployzctl plan`; see approval_digest() */
 	bool is_committed; /* the manifest is the committed one, although its hash differs */
@@ -258,6 +261,7 @@ struct plan_request {
 	struct pairs digests;	       /* for a rollback: image id that each service must run */
 	struct pairs references;       /* for a recovery: NAME@DIGEST of those in a registry */
 	struct relocation *relocation; /* NULL for a deploy or rollback */
+	struct lineage *lineage;       /* of a new copy, or NULL */
 	struct fill *fills;
 	size_t n_fills;
 	struct assumptions *assumed;	 /* for the preview of a restore; otherwise NULL */

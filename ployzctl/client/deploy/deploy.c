@@ -94,6 +94,7 @@ int deploy_task_plan(struct deploy_task *task)
 	struct plan_request request = {
 		.manifest = task->manifest,
 		.relocation = task->relocation,
+		.lineage = (struct lineage *)task->lineage,
 		.fills = task->lineage ? task->lineage->volumes : task->fills,
 		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
 		.pull = task->pull,

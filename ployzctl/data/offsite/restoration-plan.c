@@ -105,6 +105,7 @@ int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumpt
 	struct preview preview = { ctl,
 				   { .digests = restoration->digests,
 				     .references = restoration->references,
+				     .lineage = restoration->lineage,
 				     .assumed = assumed } };
 	const int code = restoration_survey(ctl, layout->inventory, restoration);
 

@@ -1,4 +1,5 @@
-/* Chooses another machine for the volumes of a branch if their own has no room (pure decision). */
+/* Chooses another machine for the volumes of a branch if their own has no room or no memory (pure
+ * decision). */
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/move-check.h"
 #include "ployzctl/data/redeploy/redeploy.h"
@@ -50,14 +51,15 @@ static bool admits_services(const struct manifest *manifest, const struct lineag
 
 /* Returns the suitable machine with the most room, or NULL. */
 static const char *find_other(const struct inventory *inventory, const struct manifest *manifest,
-			      const struct lineage *lineage, const char *from)
+			      const struct lineage *lineage, const char *from, char *const *avoided)
 {
 	const char *best = NULL;
 
 	for (size_t i = 0; i < inventory->snapshot->n_members; i++) {
 		const struct member *member = inventory->snapshot->members[i];
 
-		if (admits_services(manifest, lineage, from, member) &&
+		if (!strv_contains(avoided, member->id) &&
+		    admits_services(manifest, lineage, from, member) &&
 		    can_copy(inventory, lineage, from, member->id) &&
 		    (!best || inventory_listing(inventory, member->id)->free_bytes >
 				      inventory_listing(inventory, best)->free_bytes))
@@ -66,20 +68,41 @@ static const char *find_other(const struct inventory *inventory, const struct ma
 	return best;
 }
 
+/* Returns false if `to` is NULL. */
+static bool move(struct lineage *lineage, const char *from, const char *to)
+{
+	for (size_t i = 0; to && i < lineage->n_volumes; i++) {
+		if (!streq(lineage->volumes[i].from, from))
+			continue;
+		free(lineage->volumes[i].machine);
+		lineage->volumes[i].machine = xstrdup(to);
+	}
+	return to;
+}
+
 void branch_choose_sites(const struct inventory *inventory, const struct manifest *manifest,
 			 struct lineage *lineage)
 {
 	for (size_t i = 0; i < lineage->n_volumes; i++) {
-		const char *from = lineage->volumes[i].from, *other = NULL;
+		const char *from = lineage->volumes[i].from;
 
 		if (streq(lineage->volumes[i].machine, from) &&
 		    !can_copy(inventory, lineage, from, from))
-			other = find_other(inventory, manifest, lineage, from);
-		for (size_t j = i; other && j < lineage->n_volumes; j++) {
-			if (!streq(lineage->volumes[j].from, from))
-				continue;
-			free(lineage->volumes[j].machine);
-			lineage->volumes[j].machine = xstrdup(other);
-		}
+			move(lineage, from, find_other(inventory, manifest, lineage, from, NULL));
 	}
+}
+
+bool branch_leave_site(const struct inventory *inventory, const struct manifest *manifest,
+		       struct lineage *lineage, const char *crowded, char *const *avoided)
+{
+	bool has_moved = false;
+
+	for (size_t i = 0; i < lineage->n_volumes; i++) {
+		const char *from = lineage->volumes[i].from;
+
+		if (streq(lineage->volumes[i].machine, crowded))
+			has_moved |= move(lineage, from,
+					  find_other(inventory, manifest, lineage, from, avoided));
+	}
+	return has_moved;
 }

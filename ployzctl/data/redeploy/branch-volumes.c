@@ -1,4 +1,4 @@
-/* Lists the volumes that a branch copies, and finds machines with room for them. */
+/* Lists the volumes that a branch copies, and finds machines with room and memory for them. */
 #include "ployzctl/data/redeploy/redeploy.h"
 
 /* The volume of a service with slots is on their machine, even if it was shared before. */
@@ -57,17 +57,57 @@ static bool fits_at_home(struct ployzctl *ctl, const char *ns, const struct line
 	return !failure_is_set(&failure) || failure.code != FAILURE_REFUSED;
 }
 
+int branch_volumes_lack_memory(struct ployzctl *ctl, const struct manifest *manifest,
+			       const struct lineage *lineage, char ***ret)
+{
+	const struct plan_request request = { .manifest = (struct manifest *)manifest,
+					      .lineage = (struct lineage *)lineage,
+					      .fills = lineage->volumes,
+					      .n_fills = lineage->n_volumes };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+
+	if (plan_request(ctl, &request, &plan, &failure) < 0)
+		return await_report(ctl, &failure);
+	*ret = steal(plan->lack_memory);
+	return 0;
+}
+
+/* Each round rules out at least one more machine. `copies` is read when it is first needed. */
+static int find_memory(struct ployzctl *ctl, struct inventory *copies,
+		       const struct manifest *manifest, struct lineage *lineage)
+{
+	_cleanup_(strv_freep) char **avoided = NULL;
+
+	for (;;) {
+		_cleanup_(strv_freep) char **lacking = NULL;
+		int code = branch_volumes_lack_memory(ctl, manifest, lineage, &lacking);
+
+		if (!code && lacking && !copies->snapshot)
+			code = lookup_copies(ctl, lineage->source, NULL, INVENTORY_SIZES, copies);
+		if (code || !lacking)
+			return code;
+		for (char **machine = lacking; *machine; machine++)
+			strv_push_unique(&avoided, xstrdup(*machine));
+		if (!branch_leave_site(copies, manifest, lineage, lacking[0], avoided))
+			return 0;
+	}
+}
+
 int branch_volumes_place(struct ployzctl *ctl, const struct snapshot *snapshot,
 			 const struct manifest *manifest, struct lineage *lineage)
 {
 	_cleanup_(inventory_clear) struct inventory copies = { 0 };
-	int code = 0;
 
-	if (lineage->machine || !lineage->n_volumes || snapshot->n_members < 2 ||
-	    fits_at_home(ctl, manifest->ns, lineage))
+	if (lineage->machine || !lineage->n_volumes || snapshot->n_members < 2)
 		return 0;
-	code = lookup_copies(ctl, lineage->source, NULL, INVENTORY_SIZES, &copies);
-	if (!code)
+	if (!fits_at_home(ctl, manifest->ns, lineage)) {
+		const int code =
+			lookup_copies(ctl, lineage->source, NULL, INVENTORY_SIZES, &copies);
+
+		if (code)
+			return code;
 		branch_choose_sites(&copies, manifest, lineage);
-	return code;
+	}
+	return find_memory(ctl, &copies, manifest, lineage);
 }

@@ -430,6 +430,8 @@ static int run(struct branch *branch)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
 					branch->what);
 	if (!code)
+		task->note_hashes = branch->head->note_hashes;
+	if (!code)
 		code = set_variables(branch, branch->filling.release->manifest);
 	if (!code)
 		code = describe(branch, branch->filling.release->manifest);

@@ -28,8 +28,11 @@ int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *line
 /* Adds the live copies that `head`, the source's, names. */
 void branch_volumes_add(const struct head *head, const struct manifest *manifest,
 			struct lineage *lineage);
-/* Moves those without room to other machines. If none has room, the measurement of the plan refuses
- * the branch. `manifest` has the name of the branch. */
+/* Sets *ret to the `lack_memory` of the branch's plan; the caller owns it. */
+int branch_volumes_lack_memory(struct ployzctl *ctl, const struct manifest *manifest,
+			       const struct lineage *lineage, char ***ret);
+/* Moves those without room or memory to other machines. If none has both, the plan or its
+ * measurement refuses the branch. `manifest` has the name of the branch. */
 int branch_volumes_place(struct ployzctl *ctl, const struct snapshot *snapshot,
 			 const struct manifest *manifest, struct lineage *lineage);
 
@@ -53,5 +56,9 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command);
 /* Changes the machines of the lineage's volumes. `inventory` has the source's copies with sizes. */
 void branch_choose_sites(const struct inventory *inventory, const struct manifest *manifest,
 			 struct lineage *lineage);
+/* Moves the volumes that machine `crowded` would get to machines outside `avoided`, which includes
+ * it. Returns whether one has moved. */
+bool branch_leave_site(const struct inventory *inventory, const struct manifest *manifest,
+		       struct lineage *lineage, const char *crowded, char *const *avoided);
 
 #endif

@@ -155,14 +155,14 @@ void rehearsal_count_run(struct check_times *times, uint64_t took_usec, bool has
 		times->usual = MIN2(times->usual, took_usec);
 }
 
-/* A deploy that has started nothing, or has lost a machine or the store, has not tested its code.
- */
+/* A deploy that has started nothing, or has lost a machine, the store or its memory, has not
+ * tested its code. */
 bool rehearsal_blames_code(const struct deploy *record)
 {
 	bool has_run = false;
 
 	if (!record || record->phase != DEPLOY_FAILED || !record->failure ||
-	    record->failure->code != FAILURE_FAILED)
+	    record->failure->code != FAILURE_FAILED || record->oom_killed)
 		return false;
 	for (size_t i = 0; i < record->n_starts; i++)
 		has_run |=

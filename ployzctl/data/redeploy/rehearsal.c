@@ -131,23 +131,46 @@ static char *machines_of(const struct lineage *lineage)
 	return strv_join(machines, ", ");
 }
 
-static int choose_data(struct rehearsing *r)
+/* Sets *ret to the epoch of the last operation that may have changed the data. */
+static int read_last_operation(struct rehearsing *r, int64_t *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, r->head->ns, NULL);
-	int64_t epoch = -1;
 	struct stream_scan scan = { .stream = STREAM_INTENT,
 				    .filters = (const char *const[]){ subject, NULL },
 				    .from = STREAM_FROM_ALL,
 				    .take = take_entry,
-				    .target = &epoch };
+				    .target = ret };
+
+	*ret = -1;
+	return await_scan(r->ctl, &scan, &failure) < 0 ? await_report(r->ctl, &failure) : 0;
+}
+
+static int choose_data(struct rehearsing *r)
+{
+	_cleanup_(lineage_freep) struct lineage *live = NULL;
+	_cleanup_(strv_freep) char **lacking = NULL;
 	const struct inventory_item *oldest = NULL;
+	int64_t epoch = -1;
+	int code = 0;
 
 	branch_volumes_add(r->head, r->release->manifest, &r->lineage);
-	if (r->lineage.n_volumes && await_scan(r->ctl, &scan, &failure) < 0)
-		return await_report(r->ctl, &failure);
+	if (!r->lineage.n_volumes)
+		return 0;
+	code = read_last_operation(r, &epoch);
+	if (code)
+		return code;
+	live = codec_copy(&lineage_schema, &r->lineage);
 	oldest = rehearsal_choose_standbys(&r->inventory, r->old.manifest, epoch, &r->lineage);
-	if (!oldest)
+	if (oldest)
+		code = branch_volumes_lack_memory(r->ctl, r->old.manifest, &r->lineage, &lacking);
+	if (code)
+		return code;
+	if (lacking) {
+		codec_clear(&lineage_schema, &r->lineage);
+		codec_copy_into(&lineage_schema, &r->lineage, live);
+	}
+	if (!oldest || lacking)
 		return branch_volumes_place(r->ctl, r->inventory.snapshot, r->old.manifest,
 					    &r->lineage);
 	r->report->standbys = machines_of(&r->lineage);
@@ -326,6 +349,7 @@ static const struct head *judge_deploy(struct rehearsing *r, const struct stage 
 			stage->result->state = CODE_FAILS;
 		else if (error)
 			stage->result->hint = xstrdup(error->hint);
+		rehearsal_excuse_kill(r->ctl, r->report->ns, stage->result);
 		return NULL;
 	}
 	ns_view_clear(&r->view);
@@ -338,6 +362,7 @@ static const struct head *judge_deploy(struct rehearsing *r, const struct stage 
 	}
 	find_finished(r, at->head);
 	test_services(r, stage);
+	rehearsal_excuse_kill(r->ctl, r->report->ns, stage->result);
 	return at->head;
 }
 

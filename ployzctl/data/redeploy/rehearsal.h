@@ -133,6 +133,12 @@ void rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *rep
 void rehearsal_watch_free(struct rehearsal_watch *watch);
 DEFINE_CLEANUP(struct rehearsal_watch, rehearsal_watch_free);
 
+/* --- rehearsal-memory.c */
+
+/* Turns a failure into an untested result if the kernel has killed a process in the branch `ns`: a
+ * migration or a page also fails with its database. */
+void rehearsal_excuse_kill(struct ployzctl *ctl, const char *ns, struct rehearsal_code *result);
+
 /* --- rehearsal-report.c */
 
 /* Returns the lines of the report (pure). The caller owns them. */

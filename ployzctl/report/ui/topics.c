@@ -15,7 +15,7 @@ static int gather_usage(struct ployzctl *ctl, char *const *arguments, json_t **r
 			struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, arguments[0], NULL);
-	const struct usage_request request = { (char *[]){ arguments[0], NULL } };
+	const struct usage_request request = { .namespaces = (char *[]){ arguments[0], NULL } };
 	_cleanup_(head_freep) struct head *head = NULL;
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(answers_clear) struct answers answers = { 0 };

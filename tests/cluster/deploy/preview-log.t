@@ -38,18 +38,16 @@ ok 'the project is deployed' ployzctl deploy || bail 'the other checks need the 
 rm .env
 echo 'seq 40' >migrate
 {
-	ployzctl branch desk pr --host '*=pr.localhost' --replicas 1 --auth ../passwords --expire 7d --yes &&
-		ployzctl deploy --namespace pr
+	ployzctl --brief branch desk pr --host '*=pr.localhost' --replicas 1 --auth ../passwords --expire 7d --yes &&
+		ployzctl --brief deploy --namespace pr
 } >../log 2>&1 </dev/null
 is $? 0 'the job makes a preview'
 ok 'its log has at most 40 lines' test "$(wc -l <../log)" -le 40 || diag "$(cat ../log)"
-cp ../log /tmp/plumb-t/log
 
 echo 'seq 40; echo no such column; exit 1' >migrate
-run ployzctl deploy --namespace pr
+run ployzctl --brief deploy --namespace pr
 like "$code $err" 'no such column' 'a failed migration shows its output'
-echo "$err" >/tmp/plumb-t/log2
 echo 'RUN echo no such package; false' >>Dockerfile
-run ployzctl deploy --namespace pr
+run ployzctl --brief deploy --namespace pr
 like "$err" '^(#[0-9]+ [0-9.]+ )?no such package' 'so does a failed build'
 done_testing

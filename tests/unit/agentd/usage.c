@@ -21,8 +21,34 @@ static const struct {
 	  7, 80, 3 },
 };
 
+static const struct {
+	const char *name, *answer;
+	int64_t bytes;
+} held[] = {
+	{ "shared memory is held, and active page cache is not",
+	  "{\"memory_stats\":{\"usage\":900,\"stats\":{\"anon\":10,\"shmem\":30,\"file\":880,"
+	  "\"active_file\":850,\"active_anon\":15,\"inactive_anon\":25,\"unevictable\":2}}}",
+	  42 },
+	{ "cgroup v1 has sums",
+	  "{\"memory_stats\":{\"stats\":{\"active_anon\":1,\"total_active_anon\":7}}}", 7 },
+	{ "Podman has no kinds", "{\"memory_stats\":{\"usage\":900}}", USAGE_UNKNOWN },
+	{ "the largest process counts",
+	  "{\"Processes\":[[\"70\",\"2\"],[\"71\",\"3\"],[\"72\",\"1\"]]}", 3072 },
+	{ "an invalid list", "{\"Processes\":[[],[\"x\"],7]}", USAGE_UNKNOWN },
+};
+
 int main(void)
 {
+	for (size_t i = 0; i < ARRAY_SIZE(held); i++) {
+		_cleanup_json_ json_t *answer = json_loads(held[i].answer, 0, NULL);
+		struct resource_use use;
+
+		codec_init(&resource_use_schema, &use);
+		usage_read_container(answer, &use);
+		is_int(json_object_get(answer, "Processes") ? usage_read_processes(answer)
+							    : use.held_bytes,
+		       held[i].bytes, held[i].name);
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_json_ json_t *stats = json_loads(rows[i].stats, 0, NULL);
 		struct resource_use use;

@@ -790,11 +790,11 @@ static void test_program(void)
 		const char *expected; /* the trace and the log lines */
 	} runs[] = {
 		{ "a signal ends it", "127.0.0.1:5353", NULL, 0, 1, 1, 0, 0,
-		  "serves, 2 verbs, follows: listening on 127.0.0.1:5353 | cannot load the zone: "
+		  "serves, 3 verbs, follows: listening on 127.0.0.1:5353 | cannot load the zone: "
 		  "the local bus does not answer; serving the stored view as of generation 1, "
 		  "intent 2, facts 1" },
 		{ "an error ends it", "127.0.0.1:5353", NULL, 0, 1, 1, -EIO, 1,
-		  "serves, 2 verbs, follows: listening on 127.0.0.1:5353 | cannot load the zone: "
+		  "serves, 3 verbs, follows: listening on 127.0.0.1:5353 | cannot load the zone: "
 		  "the local bus does not answer; serving the stored view as of generation 1, "
 		  "intent 2, facts 1" },
 		{ "only its version was asked for", "127.0.0.1:5353", NULL, 0, 0, 1, 0, 0,
@@ -809,7 +809,7 @@ static void test_program(void)
 		  "does not answer; serving the stored view as of generation 1, intent 2, facts "
 		  "1" },
 		{ "IPv6, and the default port", "[::1]", NULL, 0, 1, 1, 0, 0,
-		  "serves, 2 verbs, follows: listening on [::1]:53 | cannot load the zone: the "
+		  "serves, 3 verbs, follows: listening on [::1]:53 | cannot load the zone: the "
 		  "local bus does not answer; serving the stored view as of generation 1, intent "
 		  "2, facts 1" },
 		{ "a name", "localhost:53", NULL, 0, 1, 1, 0, 1,

@@ -33,6 +33,7 @@ static void choose(const struct words *options, const char *const *input, struct
 		{ .ns = "shop", .volume = "a", .generation = 1, .bytes = 100 * MIB },
 		{ .ns = "shop", .volume = "b", .generation = 1, .bytes = 100 * MIB },
 	};
+	_cleanup_(strv_freep) char **lacking = strv_split(word(options, "lack") ?: "", ",");
 	struct member members[MACHINES], *pointers[MACHINES];
 	struct volume_listed listed[MACHINES];
 	struct inventory_machine machines[MACHINES];
@@ -60,6 +61,8 @@ static void choose(const struct words *options, const char *const *input, struct
 		machines[i].listed = word(&words, "silent") ? NULL : &listed[i];
 	}
 	branch_choose_sites(&inventory, manifest, lineage);
+	if (lacking && !branch_leave_site(&inventory, manifest, lineage, lacking[0], lacking))
+		put(result, "stays");
 	for (size_t i = 0; i < lineage->n_volumes; i++)
 		put(result, lineage->volumes[i].machine);
 }
@@ -93,6 +96,12 @@ static const struct row rows[] = {
 	{ "unless its copy comes to the same machine",
 	  { "b=m2 on=m1 " ROOM, "silent", "" },
 	  "m1 m1" },
+
+	{ "the copies leave a machine without memory", { "lack=m1 " MOST, ROOM, MOST }, "m3 m3" },
+	{ "for one that has it", { "lack=m1,m3 " MOST, ROOM, MOST }, "m2 m2" },
+	{ "and room", { "lack=m1,m3 " MOST, "", MOST }, "stays m1 m1" },
+	{ "also after a move for room", { "lack=m3", ROOM, MOST }, "m2 m2" },
+	{ "a smaller part stays where it is", { "b=m2 lack=m1,m2 " MOST, MOST, MOST }, "m3 m2" },
 };
 
 int main(void)

@@ -105,12 +105,14 @@ static void test_blame(void)
 		struct error error = { .code = deploys[i].code };
 		struct slot_start start = { .started_ms = deploys[i].started_ms,
 					    .pre_deploy_ms = deploys[i].pre_deploy_ms };
-		const struct deploy record = { .phase = deploys[i].phase,
-					       .failure = &error,
-					       .starts = &start,
-					       .n_starts = 1 };
+		struct deploy record = { .phase = deploys[i].phase,
+					 .failure = &error,
+					 .starts = &start,
+					 .n_starts = 1 };
 
 		is_int(rehearsal_blames_code(&record), deploys[i].is_blamed, deploys[i].name);
+		record.oom_killed = true;
+		ok(!rehearsal_blames_code(&record), "  and the kernel has killed a process");
 	}
 	ok(!rehearsal_blames_code(NULL), "no record has arrived");
 }
