@@ -420,11 +420,11 @@ struct rollout {
 
 	bool committing; /* the commit was sent to the store at least once */
 	bool committed;
-	bool relisting; /* the clean-up has queried the machines that PHASE_LIST missed */
+	bool relisting;	 /* the clean-up has queried the machines that PHASE_LIST missed */
 	bool oom_killed; /* the kernel has killed a process of a container that it has started */
-	bool cleaned;	/* the clean-up has ended; the record lists what was not removed */
-	bool unknown;	/* the commit's outcome is not known */
-	bool lost;	/* lease lost or rollout fenced: stop sending appends and commands */
+	bool cleaned;	 /* the clean-up has ended; the record lists what was not removed */
+	bool unknown;	 /* the commit's outcome is not known */
+	bool lost;	 /* lease lost or rollout fenced: stop sending appends and commands */
 	/* Why the deploy failed or, after the commit, why its clean-up is pending. */
 	struct failure failure;
 	char *outcome; /* outcome text for the closing entry */

@@ -126,7 +126,7 @@ static void print_log(int log)
 	_cleanup_free_ char *text = nullptr;
 	_cleanup_(strv_freep) char **lines = nullptr;
 	const int r =
-		lseek(log, 0, SEEK_SET) < 0 ? -errno : fd_read(log, SSIZE_MAX, &text, nullptr);
+		lseek(log, 0, SEEK_SET) < 0 ? -errno : fd_read(log, INT32_MAX, &text, nullptr);
 
 	lines = strv_split(r < 0 ? "" : text, "\r\n");
 	for (char **line = lines; line && *line; line++)

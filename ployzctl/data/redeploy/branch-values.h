@@ -27,8 +27,8 @@ int branch_values_read(struct branch_values *b, struct manifest *manifest,
 		       const struct lineage *parent, size_t n_given, bool may_reset);
 /* Sets `copies`, after branch_adapt(). `replace_own` is as in struct secret_copying. */
 int branch_values_apply(struct branch_values *b, bool replace_own);
-/* Prints what the branch can reach. If that is the outside, it names the shared secrets, and asks on
- * a terminal. Returns like session_confirm(). */
+/* Prints what the branch can reach. If that is the outside, it names the shared secrets, and asks
+ * on a terminal. Returns like session_confirm(). */
 bool branch_values_confirm(const struct branch_values *b, const struct lineage *lineage,
 			   const char *what, int *ret_code);
 /* Removes the copied secrets of a branch that has failed. Its own values stay, because a deploy to

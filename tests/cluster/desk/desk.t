@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 909 s; needs: compose desk-image newest-docker
+# test: long, 909 s; needs: offsite compose desk-image newest-docker
 # `make check-desk`: ships good and broken releases of examples/desk to three machines with real container engines.
 #
 # The files in tests/cluster/desk/steps are sourced in the order of their names, and use the functions of tests/cluster/desk/desk.sh.
@@ -12,11 +12,12 @@ export TEST_DOCKER="${TEST_DOCKER:-newest}"
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 . tests/lib/application.sh
+. tests/lib/small-machine.sh
 
 need_machines
 # The images are built before `apart`, because Debian's mirror is not reachable afterwards.
 examples/desk/image --tar >/dev/null || bail 'cannot build the images'
-apart tests/cluster/desk/desk.t
+small_machine tests/cluster/desk/desk.t || apart tests/cluster/desk/desk.t
 . tests/lib/lab.sh
 . tests/cluster/desk/desk.sh
 

@@ -7,31 +7,13 @@
 . tests/lib/apart.sh
 . tests/lib/podman.sh
 . tests/lib/cluster.sh
+. tests/lib/small-machine.sh
 
-# The machine is a new cgroup, which its programs see as the root of the hierarchy.
-if [ -z "${SMALL_MACHINE-}" ]; then
-	top=/sys/fs/cgroup limit=memory.max
-	[ ! -d $top/memory ] || top=$top/memory limit=memory.limit_in_bytes
-	group=$top/plt-small-$$
-	[ "$(id -u)" -eq 0 ] || skip_all 'only root can create a cgroup'
-	unset DOCKER_HOST
-	mkdir "$group" || skip_all 'the engine cannot limit memory here'
-	at_end "within 20 find $group -depth -type d -exec rmdir {} +"
-	[ -e "$group/$limit" ] || skip_all 'the engine cannot limit memory here'
-	mkdir "$group/init"
-	SMALL_MACHINE=$top/$limit sh -c 'echo $$ >"$1/cgroup.procs" && exec unshare --mount --cgroup sh -c "
-		echo \$\$ >$1/init/cgroup.procs && mount --bind $1 $2 && exec tests/contain 0 sh $3"' sh "$group" $top "$0"
-	exit
-fi
+unset DOCKER_HOST
+small_machine "$0" || skip_all 'the engine cannot limit memory here'
 if [ "${TEST_ENGINE-}" = podman ]; then podman_start "$0"; fi
 cluster_with_images
 
-# leave MIB: the machine has this much beyond what it holds now.
-leave() {
-	held=$(awk '/^(total_)?(in)?active_anon / { if ($1 ~ /^total/) total += $2; else own += $2 }
-		END { printf "%.0f", total ? total : own }' "${SMALL_MACHINE%/*}/memory.stat")
-	echo $((held + $1 * 1048576)) >"$SMALL_MACHINE" || bail 'cannot limit the machine'
-}
 # release NAME [MIGRATION]: db holds as many megabytes as its volume says. dd keeps its buffer while the pipe is full.
 # A connection to db starts a process that takes too much.
 release() {
@@ -71,7 +53,7 @@ must ctl restart shop/db --yes
 within 30 holds shop 600 || bail 'production does not load its data'
 must inside shop/db 'cat /data/cached /data/cached >/dev/null'
 before=$(life "$(containers shop db)")
-leave 400
+leave_memory 400
 
 run ctl branch shop full --yes
 exits 6 'a branch whose data does not fit is refused'
@@ -95,7 +77,7 @@ exits 137 '  but no more'
 is_untouched
 
 # Each of the two is within the limit of its container, and the machine has memory for both.
-leave 600
+leave_memory 600
 sleep 2
 must ctl branch shop three --volumes fresh --yes
 must ctl branch shop four --volumes fresh --yes
@@ -122,7 +104,7 @@ is_untouched
 must ctl ns rm one --volumes --yes
 
 # The copy starts small, because only production has loaded its data.
-leave 900
+leave_memory 900
 must inside shop/db 'echo 1 >/data/size'
 release two 'exec busybox dd if=/dev/zero of=/dev/null bs=100M count=1'
 run ctl plan --rehearse -f "$work/shop.yaml"

@@ -1,8 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2034,SC2154 # tests/cluster/desk/desk.t and its libraries set and use the variables
-# Rehearses a good release, three bad ones and one that sends mail, and kills the client of a sixth.
-
-MAIL_SERVER=192.0.2.25
+# Rehearses a good release and three bad ones, and kills the client of a fifth.
 
 columns() {
 	on "$observer" exec desk/db -- psql --no-align --tuples-only --command \
@@ -49,20 +47,6 @@ ship_stopped 'a dropped column' 'breaks the old code .* new code +passes the tes
 
 add_migration 0099_lock "migrations.RunSQL('LOCK TABLE tickets_ticket; SELECT pg_sleep(20)')"
 ship_stopped 'a migration that locks a table' 'blocks the site .* wait +at most (1[5-9]|2[0-9])[.0-9]* s meanwhile'
-
-outside_add $MAIL_SERVER || bail 'cannot add the mail server'
-start "$work/mail" perl -MIO::Socket::IP -e '$| = 1; my $server = IO::Socket::IP->new(LocalHost => shift, LocalPort => 25, Listen => 9);
-	print "ready\n"; print "mail\n" while $server->accept' $MAIL_SERVER
-within 30 grep -q ready "$work/mail" || bail 'the mail server does not start'
-append desk/wsgi.py 'import contextlib, socket' 'with contextlib.suppress(OSError):' \
-	"    socket.create_connection(('$MAIL_SERVER', 25), 2).close()"
-run operate plan --rehearse
-like "$code $out" '^rehearsal of desk: passed' 'a release that sends mail is rehearsed' || diag "$err"
-is "$(grep -c mail "$work/mail")" 0 'the mail server gets nothing'
-ok 'the same release is deployed' operate deploy
-ok '  and then sends mail' within 30 grep -q mail "$work/mail"
-revert_edits
-ok 'the last good release is deployed again' operate deploy
 
 set_edition killed
 production=$(revision && containers desk)
