@@ -10,6 +10,7 @@
 
 static constexpr uint64_t PAUSE_USEC = 250 * 1000ULL;	 /* between two turns of a watch */
 static constexpr uint64_t ANSWER_USEC = 30 * 1000000ULL; /* for a page or a health check */
+static constexpr uint64_t REPORT_USEC = 5 * 1000000ULL;	 /* for agentd to report an exit */
 static constexpr size_t OUTPUT_LINES = 15;		 /* of a test that fails */
 static constexpr int64_t EXIT_KILLED = 128 + SIGKILL;
 
@@ -70,6 +71,36 @@ static struct check_order test_order(const struct rehearsed_code *code,
 				     .command = service->rehearsal_test->command };
 }
 
+static int64_t exits_of(const struct workload *workload, const struct slot *slot)
+{
+	const struct instance *fact = workload_state(workload, slot->machine, slot->instance).last;
+
+	return fact ? fact->recent_exits : 0;
+}
+
+/* The kernel kills a test when the main process of its container exits. */
+static void blame_exit(const struct rehearsed_code *code, const char *service,
+		       struct rehearsal_code *result)
+{
+	const struct slot *slot = rehearsal_running_slot(code, service);
+	const uint64_t until_usec = boot_now_usec() + REPORT_USEC;
+
+	while (boot_now_usec() < until_usec && !code->ctl->signalled && !code->ctl->ended) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(ns_view_clear) struct ns_view view = {};
+
+		if (ns_gather(code->ctl, code->head->ns, &view, &failure) == 0 &&
+		    exits_of(&view.workload, slot) > exits_of(code->workload, slot)) {
+			result->state = CODE_FAILS;
+			free(result->reason);
+			result->reason = xasprintf(
+				"service %s: its process has exited during its test", service);
+			return;
+		}
+		await_pause(code->ctl, PAUSE_USEC);
+	}
+}
+
 static void run_test(const struct rehearsed_code *code, const struct service *service,
 		     struct rehearsal_code *result)
 {
@@ -93,6 +124,8 @@ static void run_test(const struct rehearsed_code *code, const struct service *se
 		result->hint =
 			xstrdup("it has no test, and so got that of the release; if its image "
 				"lacks that test, deploy once without --rehearse");
+	if (result->state == CODE_UNTESTED)
+		blame_exit(code, service->name, result);
 }
 
 void rehearsal_test(const struct rehearsed_code *code, struct rehearsal_code *result)

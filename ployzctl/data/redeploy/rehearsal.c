@@ -307,6 +307,7 @@ static struct rehearsed_code code_of(const struct rehearsing *r, const struct st
 	return (struct rehearsed_code){
 		.ctl = r->ctl,
 		.head = snapshot_head(r->view.snapshot, r->report->ns)->head,
+		.workload = &r->view.workload,
 		.original = stage->original,
 		.tests = stage->tests,
 		.finished = r->finished

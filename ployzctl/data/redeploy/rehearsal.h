@@ -112,6 +112,7 @@ enum rehearsal_result rehearsal_judge(const struct rehearsal *report);
 struct rehearsed_code {
 	struct ployzctl *ctl;
 	const struct head *head;
+	const struct workload *workload; /* as it was after the deploy */
 	const struct manifest *original; /* has the routes, which show the pages */
 	const struct manifest *tests;
 	char *const *finished; /* the services that have run to an end */
