@@ -124,6 +124,10 @@ static void run_test(const struct rehearsed_code *code, const struct service *se
 		result->hint =
 			xstrdup("it has no test, and so got that of the release; if its image "
 				"lacks that test, deploy once without --rehearse");
+	if (result->state == CODE_FAILS && code->follows_broken_run)
+		terminal_line(stderr,
+			      "note: the deploy has broken off an earlier run of a test; if this "
+			      "one has failed on its data, let the test remove such data first");
 	if (result->state == CODE_UNTESTED)
 		blame_exit(code, service->name, result);
 }
@@ -157,6 +161,7 @@ struct rehearsal_watch {
 	struct repeated *items; /* they keep their addresses after rehearsal_watch_new() */
 	size_t count;
 	uint64_t began_usec, tested_usec; /* boot-time clock */
+	bool has_broken_run;
 };
 
 static struct repeated *add(struct rehearsal_watch *watch, const struct service *service,
@@ -252,6 +257,7 @@ static void count(struct rehearsal_watch *watch, struct repeated *item)
 	if (!item->is_pending || item->check.stream)
 		return;
 	item->is_pending = false;
+	watch->has_broken_run |= item->kind == CHECK_TEST && status != 0;
 	rehearsal_count_run(&item->times, item->check.took_usec,
 			    item->order.command ? status == 0 : status > 0 && status < 500);
 }
@@ -274,7 +280,7 @@ void rehearsal_watch_turn(void *userdata)
 	}
 }
 
-void rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *report)
+bool rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *report)
 {
 	const struct repeated *longest = nullptr;
 
@@ -290,6 +296,7 @@ void rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *rep
 	if (longest)
 		report->wait = (struct rehearsal_wait){ xstrdup(longest->service), longest->kind,
 							(int64_t)longest->times.longest / 1000 };
+	return watch->has_broken_run;
 }
 
 void rehearsal_watch_free(struct rehearsal_watch *watch)

@@ -35,6 +35,7 @@ struct rehearsing {
 	struct secret_copies *secrets;
 	json_t *statuses;    /* service → the status of its page before the release */
 	bool has_secrets;    /* they are stored, so the branch may exist */
+	bool has_broken_run; /* the result of rehearsal_watch_finish() */
 	struct ns_view view; /* of the branch, after the last deploy that has committed */
 	char **finished;     /* its services that have run to an end */
 };
@@ -310,7 +311,8 @@ static struct rehearsed_code code_of(const struct rehearsing *r, const struct st
 		.workload = &r->view.workload,
 		.original = stage->original,
 		.tests = stage->tests,
-		.finished = r->finished
+		.finished = r->finished,
+		.follows_broken_run = r->has_broken_run
 	};
 }
 
@@ -439,7 +441,7 @@ static void run_release(struct rehearsing *r, struct rehearsal_watch *watch)
 	rehearsal_follow_plan(r->new.manifest, r->old.manifest, r->order->plan);
 	deploy_in_branch(r, &task);
 	if (task.committed)
-		rehearsal_watch_finish(watch, r->report);
+		r->has_broken_run = rehearsal_watch_finish(watch, r->report);
 	head = judge(r, &r->new, &task);
 	if (task.record)
 		rehearsal_add_migrations(r->report, task.record, r->finished);

@@ -115,7 +115,8 @@ struct rehearsed_code {
 	const struct workload *workload; /* as it was after the deploy */
 	const struct manifest *original; /* has the routes, which show the pages */
 	const struct manifest *tests;
-	char *const *finished; /* the services that have run to an end */
+	char *const *finished;	 /* the services that have run to an end */
+	bool follows_broken_run; /* of a test, which may have left its data */
 };
 /* Returns the first slot of a service that keeps running (borrowed), or NULL. */
 const struct slot *rehearsal_running_slot(const struct rehearsed_code *code, const char *service);
@@ -129,8 +130,9 @@ struct rehearsal_watch *rehearsal_watch_new(const struct rehearsed_code *code,
 					    struct rehearsal_code *result);
 /* It is the `meanwhile` of a struct deploy_task. */
 void rehearsal_watch_turn(void *watch);
-/* Waits for the checks that still run, and adds the longest wait to the report. */
-void rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *report);
+/* Waits for the checks that still run, and adds the longest wait to the report. Returns whether a
+ * run of a test has not passed, as when the deploy has stopped its replica. */
+bool rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *report);
 void rehearsal_watch_free(struct rehearsal_watch *watch);
 DEFINE_CLEANUP(struct rehearsal_watch, rehearsal_watch_free);
 

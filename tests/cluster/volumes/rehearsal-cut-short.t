@@ -6,7 +6,7 @@
 use docker
 export PLOYZ_DIR="$lab/m1"
 mkdir "$work/app" && cd "$work/app" || bail 'cannot enter the project'
-# release COLUMN MIGRATION TEST [SERVICE]: the page `private` makes the server exit unless that file is in the volume.
+# release COLUMN MIGRATION TEST: the page `private` makes the server exit unless that file is in the volume.
 release() {
 	cat >compose.yaml <<END
 name: app
@@ -19,7 +19,6 @@ services:
     configs: [{source: page, target: /www/cgi-bin/private, mode: 0555}]
     ports: ["80:8080"]
     x-ployz: {update: stop-first, rehearsal_test: {command: [sh, -c, '$3']}, pre_deploy: {command: [sh, -c, '$2']}}
-  ${4-}
 configs:
   page:
     content: |
@@ -48,4 +47,16 @@ like "$printed" '^6 .*breaks the old code.*on the new schema: service web: its p
 release a true 'kill -KILL $$$$'
 run ployzctl plan --rehearse
 like "$err" 'cannot rehearse namespace app: service web: its test was killed' 'a test that alone is killed blames nobody'
+
+# A run that begins during the migration lasts until its replica is stopped.
+TIDY='busybox mkdir /data/own && { [ ! -e /data/migrating ] || sleep 99; } && busybox rmdir /data/own'
+MIGRATION='echo >/data/migrating; sleep 3; busybox rm /data/migrating'
+release a true "$TIDY"
+ok 'a revision has a test that removes its data at its end' ployzctl deploy
+release a "$MIGRATION" "$TIDY"
+rehearse
+like "$printed" '^6 .*File exists +note: the deploy has broken off an earlier run' 'its failure after a broken run has a next step'
+release a "$MIGRATION" "busybox rmdir /data/own; $TIDY"
+run ployzctl deploy --rehearse --accept-slow-migration
+like "$code $(echo "$out" | tr '\n' ' ')" '^0 .*old code +passes' '  which works'
 done_testing
