@@ -25,6 +25,8 @@ static const struct codec_schema rehearsal_code_schema = SCHEMA(rehearsal_code);
 static const struct codec_field rehearsal_migration_fields[] = {
 	FIELD(struct rehearsal_migration, service, CODEC_NAME),
 	FIELD(struct rehearsal_migration, took_ms, CODEC_INT),
+	FIELD(struct rehearsal_migration, ended_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "since the deploy began, for a service that runs to an end"),
 	FIELD_END,
 };
 static const struct codec_schema rehearsal_migration_schema = SCHEMA(rehearsal_migration);

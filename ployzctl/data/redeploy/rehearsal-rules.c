@@ -129,9 +129,10 @@ void rehearsal_add_migrations(struct rehearsal *report, const struct deploy *rec
 	for (size_t i = 0; i < record->n_starts; i++) {
 		const struct slot_start *start = &record->starts[i];
 		const bool is_ready = start->started_ms >= 0 && start->ready_ms >= 0;
+		const bool has_ended = is_ready && strv_contains(finished, start->service);
 		int64_t took_ms = start->pre_deploy_ms;
 
-		if (is_ready && strv_contains(finished, start->service))
+		if (has_ended)
 			took_ms = MAX2(took_ms, (int64_t)0) + start->ready_ms - start->started_ms;
 		else if (is_ready)
 			starting_ms = MAX2(starting_ms, start->ready_ms - start->started_ms);
@@ -139,7 +140,8 @@ void rehearsal_add_migrations(struct rehearsal *report, const struct deploy *rec
 			continue;
 		migrating_ms += took_ms;
 		*array_add(report->migrations, report->n_migrations) =
-			(struct rehearsal_migration){ xstrdup(start->service), took_ms };
+			(struct rehearsal_migration){ xstrdup(start->service), took_ms,
+						      has_ended ? start->ready_ms : 0 };
 	}
 	report->wait.took_ms = MIN2(report->wait.took_ms, migrating_ms + starting_ms);
 }
@@ -204,6 +206,13 @@ enum rehearsal_result rehearsal_judge_times(const struct rehearsal *report)
 		return REHEARSAL_BLOCKS_SITE;
 	if (longest && longest->took_ms > MAX2(REHEARSAL_WAIT_MAX_MS, report->tested_ms))
 		return REHEARSAL_SLOW_MIGRATION;
+	for (size_t i = 0; i < report->n_migrations; i++) {
+		const struct rehearsal_migration *migration = &report->migrations[i];
+
+		if (MIN2(migration->took_ms, migration->ended_ms - report->tested_ms) >
+		    REHEARSAL_WAIT_MAX_MS)
+			return REHEARSAL_SLOW_MIGRATION;
+	}
 	return REHEARSAL_PASSED;
 }
 

@@ -33,6 +33,7 @@ struct rehearsal_code {
 struct rehearsal_migration {
 	char *service;
 	int64_t took_ms;
+	int64_t ended_ms; /* since the deploy began, for a service that runs to an end; or 0 */
 };
 enum rehearsal_check { CHECK_HEALTH, CHECK_PAGE, CHECK_TEST };
 /* By how much a check of the old code has exceeded its usual time, during the release's deploy. */

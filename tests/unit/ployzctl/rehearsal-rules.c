@@ -46,9 +46,9 @@ static void test_times(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
-		struct rehearsal_migration migrations[] = { { "a", 0 },
-							    { "b", times[i].migration_ms },
-							    { "c", 0 } };
+		struct rehearsal_migration migrations[] = { { "a", 0, 0 },
+							    { "b", times[i].migration_ms, 0 },
+							    { "c", 0, 0 } };
 		const struct rehearsal report = { .migrations = migrations,
 						  .n_migrations = ARRAY_SIZE(migrations),
 						  .tested_ms = times[i].tested_ms,
@@ -58,6 +58,35 @@ static void test_times(void)
 						  .old_code.state = times[i].old_code };
 
 		is_int(rehearsal_judge(&report), times[i].result, times[i].name);
+	}
+}
+
+/* The deploy stops the old code, and so its test, before a service that runs to an end. */
+static void test_late_migrations(void)
+{
+	static const struct {
+		const char *name;
+		int64_t started_ms, tested_ms;
+		enum rehearsal_result result;
+	} runs[] = {
+		{ "a migration after the test's end is slow", 14000, 13000,
+		  REHEARSAL_SLOW_MIGRATION },
+		{ "  unless it takes only 5 s", 19000, 13000, REHEARSAL_PASSED },
+		{ "  or the test has missed only 5 s", 14000, 19000, REHEARSAL_PASSED },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(runs); i++) {
+		struct slot_start start = { .service = "migrate",
+					    .started_ms = runs[i].started_ms,
+					    .ready_ms = 24000,
+					    .pre_deploy_ms = -1 };
+		_cleanup_(rehearsal_freep) struct rehearsal *report = codec_new(&rehearsal_schema);
+
+		report->tested_ms = runs[i].tested_ms;
+		rehearsal_add_migrations(report,
+					 &(struct deploy){ .starts = &start, .n_starts = 1 },
+					 (char *[]){ "migrate", nullptr });
+		is_int(rehearsal_judge_times(report), runs[i].result, runs[i].name);
 	}
 }
 
@@ -252,6 +281,7 @@ int main(void)
 {
 	test_results();
 	test_times();
+	test_late_migrations();
 	test_waits();
 	test_blame();
 	test_report();
