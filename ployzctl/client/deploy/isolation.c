@@ -100,7 +100,7 @@ void isolation_explain(struct ployzctl *ctl, const struct deploy *record,
 	_cleanup_(strv_freep) char **hosts = nullptr;
 	_cleanup_free_ char *step = nullptr, *list = nullptr;
 
-	if (!record || !record->aborted || !record->failure ||
+	if (!record || !record->aborted || !record->failure || record->oom_killed ||
 	    record->failure->code != FAILURE_FAILED || ctl->ended || ctl->signalled)
 		return;
 	step = next_step(ctl, record, requested);

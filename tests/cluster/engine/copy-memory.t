@@ -100,6 +100,7 @@ run ctl --json deploy -f "$work/greedy.yaml" --yes
 exits 6 'a later deploy to the branch has the limit too'
 like "$out" '"oom_killed":true' '  its record has the cause'
 like "$out$err" 'kernel for lack of memory.*free memory on that machine' '  and so has its error'
+unlike "$out$err" 'allow-outside' '  which does not advise to open the copy'
 is_untouched
 must ctl ns rm one --volumes --yes
 
