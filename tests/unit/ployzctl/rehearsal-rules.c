@@ -83,11 +83,23 @@ static void test_late_migrations(void)
 		_cleanup_(rehearsal_freep) struct rehearsal *report = codec_new(&rehearsal_schema);
 
 		report->tested_ms = runs[i].tested_ms;
+		report->new_code.state = CODE_WORKS;
 		rehearsal_add_migrations(report,
 					 &(struct deploy){ .starts = &start, .n_starts = 1 },
 					 (char *[]){ "migrate", nullptr });
 		is_int(rehearsal_judge_times(report), runs[i].result, runs[i].name);
 	}
+}
+
+static void test_killed_migration(void)
+{
+	const struct rehearsal report = {
+		.migrations = &(struct rehearsal_migration){ .service = "web", .took_ms = 9000 },
+		.n_migrations = 1,
+		.baseline.state = CODE_WORKS
+	};
+
+	is_int(rehearsal_judge(&report), REHEARSAL_IMPOSSIBLE, "a killed migration is not slow");
 }
 
 /* The usual time is 2 s at first. A run with a negative time has failed. */
@@ -282,6 +294,7 @@ int main(void)
 	test_results();
 	test_times();
 	test_late_migrations();
+	test_killed_migration();
 	test_waits();
 	test_blame();
 	test_report();
