@@ -11,6 +11,7 @@
 static constexpr uint64_t PAUSE_USEC = 250 * 1000ULL;	 /* between two turns of a watch */
 static constexpr uint64_t ANSWER_USEC = 30 * 1000000ULL; /* for a page or a health check */
 static constexpr uint64_t REPORT_USEC = 5 * 1000000ULL;	 /* for agentd to report an exit */
+static constexpr uint64_t CAUSE_USEC = 2 * 1000000ULL;	 /* and then a kill by the kernel */
 static constexpr size_t OUTPUT_LINES = 15;		 /* of a test that fails */
 static constexpr int64_t EXIT_KILLED = 128 + SIGKILL;
 
@@ -95,6 +96,7 @@ static void blame_exit(const struct rehearsed_code *code, const char *service,
 			free(result->reason);
 			result->reason = xasprintf(
 				"service %s: its process has exited during its test", service);
+			await_pause(code->ctl, CAUSE_USEC);
 			return;
 		}
 		await_pause(code->ctl, PAUSE_USEC);
