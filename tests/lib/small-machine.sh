@@ -7,8 +7,7 @@ small_machine() {
 	[ -z "${SMALL_MACHINE-}" ] || return 0
 	top=/sys/fs/cgroup limit=memory.max
 	[ ! -d $top/memory ] || top=$top/memory limit=memory.limit_in_bytes
-	group=$top/plt-small-$$
-	mkdir "$group" 2>/dev/null || return 1
+	group=$(mktemp -d $top/plt-small-XXXXXX 2>/dev/null) && chmod 755 "$group" || return 1
 	at_end "within 20 find $group -depth -type d -exec rmdir {} +"
 	[ -e "$group/$limit" ] || return 1
 	mkdir "$group/init"
