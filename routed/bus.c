@@ -260,10 +260,13 @@ static bool is_ipv4_only(const struct routed_config *config)
 	return wildcard && !config->gateway_ipv6;
 }
 
-static json_t *fallback_status(const struct fallback *fallback)
+static json_t *fallback_status(const struct routed *routed)
 {
-	return json_pack("{s:s*, s:s*, s:b}", "http", fallback->http, "https", fallback->https,
-			 "proxy_protocol", fallback->proxy_protocol);
+	const struct fallback *fallback = &routed->config->fallback;
+
+	return json_pack("{s:s*, s:s*, s:b, s:o}", "http", fallback->http, "https", fallback->https,
+			 "proxy_protocol", fallback->proxy_protocol, "certificates",
+			 inspector_status(routed->inspector));
 }
 
 static json_t *status(void *userdata)
@@ -280,7 +283,7 @@ static json_t *status(void *userdata)
 	if (is_ipv4_only(routed->config))
 		json_object_set_new(json, "ipv4_only", json_true());
 	if (routed->config->fallback.http || routed->config->fallback.https)
-		json_object_set_new(json, "fallback", fallback_status(&routed->config->fallback));
+		json_object_set_new(json, "fallback", fallback_status(routed));
 	json_object_set_new(json, "held", held);
 	json_object_set_new(json, "unserved", unserved);
 	return json;

@@ -13,7 +13,6 @@
 	10000000ull /* between tests, each of which may add a line to the proxy's log */
 #define ANSWER_USEC 5000000ull
 
-#define PROXY_HEADER "PROXY TCP4 127.0.0.1 127.0.0.1 1 1\r\n"
 /* A server refuses this version with 505, whatever it does with unknown hosts. */
 #define HTTP_GREETING "HEAD / HTTP/9.9\r\nHost: localhost\r\n\r\n"
 #define HTTP_MISUNDERSTOOD "HTTP/1.? 400"

@@ -14,6 +14,7 @@
 /* routed does not modify the backends of the fallback either. */
 #define FALLBACK_HTTP "fallback-http"
 #define FALLBACK_HTTPS "fallback-https"
+#define FALLBACK_HOSTS "fallback-hosts" /* the table of the server names that it has got */
 #define IF_UNROUTED " if { var(txn.fallback) -m found }"
 /* Backends whose presence shows what HAProxy's configuration can do. The first is missing while
  * HAProxy runs the configuration of an earlier version. */

@@ -197,6 +197,7 @@ static void check(struct problem_list *list, void *userdata)
 	check_proxy(routed, list);
 	greeter_check(routed->http_greeter, list);
 	greeter_check(routed->https_greeter, list);
+	inspector_check(routed->inspector, list);
 	check_projection(list, routed->projection);
 	check_machines(routed, list);
 	for (size_t i = 0; i < table->n_held; i++)

@@ -196,6 +196,7 @@ void routed_free(struct routed *routed)
 	traffic_sampler_free(routed->sampler);
 	greeter_free(routed->http_greeter);
 	greeter_free(routed->https_greeter);
+	inspector_free(routed->inspector);
 	closer_free(routed->closer);
 	receiver_free(routed->receiver);
 	records_clear(&routed->records);
@@ -255,6 +256,7 @@ static int run(int argc, char **argv)
 	routed->http_greeter = greeter_new(routed->loop, &config.fallback, false);
 	routed->https_greeter = greeter_new(routed->loop, &config.fallback, true);
 	routed->closer = config.fallback.https ? closer_new(routed) : NULL;
+	routed->inspector = config.fallback.https ? inspector_new(routed) : NULL;
 	return daemon_loop(daemon);
 }
 

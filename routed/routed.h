@@ -117,6 +117,7 @@ struct routed {
 	struct receiver *receiver;		      /* adds the failed requests */
 	struct greeter *http_greeter, *https_greeter; /* NULL without that fallback */
 	struct closer *closer;			      /* NULL without a fallback for HTTPS */
+	struct inspector *inspector;		      /* likewise */
 	char *socket, *master, *relay, *log_socket, *map_path, *config_path, *saved_path;
 	char *rendered;		 /* last written content of haproxy.cfg */
 	char *rendered_map;	 /* last written content of the map file */
@@ -266,11 +267,20 @@ void receiver_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- greeter.c */
 
+#define PROXY_HEADER "PROXY TCP4 127.0.0.1 127.0.0.1 1 1\r\n"
 /* Tests the fallback for HTTPS or for HTTP at intervals. Returns NULL if there is none. */
 struct greeter *greeter_new(sd_event *loop, const struct fallback *fallback, bool tls);
 /* These accept NULL. */
 void greeter_free(struct greeter *greeter);
 void greeter_check(const struct greeter *greeter, struct problem_list *list);
+
+/* --- inspector.c: all but the first accept NULL */
+
+struct inspector *inspector_new(struct routed *routed);
+void inspector_free(struct inspector *inspector);
+/* Returns a list with the names of each known certificate of the fallback, separated by spaces. */
+json_t *inspector_status(const struct inspector *inspector);
+void inspector_check(const struct inspector *inspector, struct problem_list *list);
 
 /* --- closer.c */
 

@@ -73,5 +73,8 @@ void rules_render_fallback_backends(struct strbuf *out, const struct render *ren
 		return;
 	render_backend(out, fallback, FALLBACK_HTTPS, fallback->https);
 	strbuf_puts(out, "\tmode tcp\n"
-			 "\tstick-table type string len 320 size 100k expire 1s store conn_cur\n");
+			 "\tstick-table type string len 320 size 100k expire 1s store conn_cur\n"
+			 "\tstick store-request var(txn.host) table " FALLBACK_HOSTS "\n"
+			 "backend " FALLBACK_HOSTS " from common\n"
+			 "\tstick-table type string len 256 size 256 expire 1m\n");
 }

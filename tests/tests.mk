@@ -68,7 +68,7 @@ need-build-thread need-build-address-undefined: need-build-%:
 	@$(MAKE_QUIETLY) SAN=$(subst -,$(comma),$*) BUILD=build-$* all tools
 
 # These are only Debian packages.
-need-agents need-arm64 need-bench need-clients need-example need-https need-offsite need-system need-times: need-%:
+need-agents need-arm64 need-bench need-certbot need-clients need-example need-https need-offsite need-system need-times: need-%:
 	@$(PACKAGES_FOR) $*
 
 need-feeds-image need-blog-image need-desk-image: need-%-image: need-example

@@ -2,6 +2,8 @@
  * and which other containers may depend on them. */
 #include "agentd/deploy/takeover.h"
 
+#include "lib/model/rules/address-rules.h"
+
 static const char *text_at(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
@@ -104,6 +106,58 @@ void findings_compare(struct takeover_findings *findings, const struct successor
 		.image_gone = !image,
 	};
 	compare_variables(found, successor, container, image);
+}
+
+/* --- rules for visitors' addresses */
+
+static void add_configurations(char ***paths, const char *text)
+{
+	static char *const endings[] = { ".conf", ".cfg", ".yaml", ".yml", ".toml", NULL };
+	_cleanup_(strv_freep) char **words = strv_split(text ?: "", " \t\n=;\"'");
+
+	for (char **word = words; word && *word; word++)
+		if (**word == '/' && !str_starts(*word, "/etc/") &&
+		    (strv_contains(endings, strrchr(*word, '.') ?: "") ||
+		     streq(basename(*word), "Caddyfile") || streq(basename(*word), ".htaccess")))
+			strv_push_unique(paths, xstrdup(*word));
+}
+
+char **findings_configurations(const json_t *container)
+{
+	char **paths = strv_split("/etc /usr/local/etc /usr/local/apache2/conf /data/nginx "
+				  "/config/nginx /var/www/html/.htaccess",
+				  " ");
+	const json_t *item = NULL;
+	size_t i = 0;
+
+	json_array_foreach (json_object_get(container, "Args"), i, item)
+		add_configurations(&paths, json_string_value(item));
+	json_array_foreach (json_object_get(container, "Mounts"), i, item)
+		add_configurations(&paths, text_at(item, "Destination"));
+	return paths;
+}
+
+/* The names in the archive begin with the last part of the path. */
+void findings_read_configuration(struct original_findings *found, const char *path,
+				 const struct engine_answer *answer)
+{
+	_cleanup_(tar_scan_clear) struct tar_scan scan = { 0 };
+	struct directives *list = &found->directives;
+	int r = 0;
+
+	while (engine_ok(answer) && (r = tar_scan_feed(&scan, 0, answer->body, answer->size)) > 0) {
+		_cleanup_free_ char *file =
+			xasprintf("%s%s", path, strchrnul(scan.member.name, '/'));
+
+		address_rules_read(list, file, answer->body + scan.member.end,
+				   MIN2(scan.size, answer->size - scan.member.end));
+	}
+	if (r == -EINVAL || (!engine_ok(answer) && answer->status != 404))
+		*array_add(list->items, list->count) = (struct directive){
+			.file = xstrdup(path),
+			.name = xstrdup(DIRECTIVE_UNREAD),
+			.value = xstrdup(r ? "the engine's archive is invalid" : answer->message),
+		};
 }
 
 /* --- other containers */

@@ -14,6 +14,7 @@ struct project_search {
 	json_t *listed;	      /* the containers, whose ports only this form has */
 	json_t *inspected;    /* the container that was added last */
 	struct pairs devices; /* engine volume → the directory that it binds */
+	char **paths;	      /* of its configuration; each is read, and then removed */
 	size_t next;
 	struct takeover found;
 };
@@ -26,6 +27,7 @@ static void search_free(struct project_search *search)
 	json_decref(search->listed);
 	json_decref(search->inspected);
 	pairs_free(&search->devices);
+	strv_free(search->paths);
 	codec_clear(&takeover_schema, &search->found);
 	free(search);
 }
@@ -70,6 +72,37 @@ static const struct successor *last_successor(const struct project_search *searc
 	return NULL;
 }
 
+static void read_next(struct project_search *search);
+
+static void on_archive(const struct engine_answer *answer, void *userdata)
+{
+	struct project_search *search = userdata;
+	struct takeover_findings *findings = search->found.findings;
+	_cleanup_free_ char *path = steal(search->paths[strv_count(search->paths) - 1]);
+
+	search->request = NULL;
+	if (engine_unreachable(answer) && !take_answer(search, answer))
+		return;
+	findings_read_configuration(&findings->originals[findings->n_originals - 1], path, answer);
+	read_next(search);
+}
+
+static void read_next(struct project_search *search)
+{
+	const size_t left = strv_count(search->paths);
+	_cleanup_free_ char *escaped = NULL, *path = NULL;
+
+	if (!left) {
+		strv_free(steal(search->paths));
+		inspect_next(search);
+		return;
+	}
+	escaped = http_escape(search->paths[left - 1], "/");
+	path = xasprintf("/containers/%s/archive?path=%s", id_of(search->inspected), escaped);
+	engine_ask(search->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_archive, search,
+		   &search->request);
+}
+
 static void on_image(const struct engine_answer *answer, void *userdata)
 {
 	struct project_search *search = userdata;
@@ -80,7 +113,9 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 		return;
 	findings_compare(search->found.findings, last_successor(search), search->inspected,
 			 is_gone ? NULL : answer->json);
-	inspect_next(search);
+	if (last_successor(search)->has_visitors)
+		search->paths = findings_configurations(search->inspected);
+	read_next(search);
 }
 
 static void inspect_image(struct project_search *search)

@@ -45,6 +45,12 @@ void findings_compare(struct takeover_findings *findings, const struct successor
 /* Adds those in the engine's list of containers that share a network with the project, or publish
  * a port. */
 void findings_add_neighbours(struct takeover_findings *findings, const json_t *all, const char *ns);
+/* Returns the paths at which an inspected container may have the configuration of a web server. The
+ * caller owns the list. */
+char **findings_configurations(const json_t *container);
+/* Takes the engine's answer to a request for the archive of such a path. */
+void findings_read_configuration(struct original_findings *found, const char *path,
+				 const struct engine_answer *answer);
 
 /* --- originals.c (pure decision) */
 

@@ -474,7 +474,11 @@ void trial_serve(struct bus_call *call, void *request, void *userdata)
 	bool joins;
 
 	if (!agentd->filter || obstacle) {
-		bus_call_ok(call, &(struct firewall_report){ .untested = (char *)obstacle });
+		_cleanup_(strv_freep) char **bypassed =
+			obstacle && waiting.takeover ? list_bypassed() : NULL;
+
+		bus_call_ok(call, &(struct firewall_report){ .untested = (char *)obstacle,
+							     .bypassed = bypassed });
 		return;
 	}
 	trial_ports_choose(agentd, wanted, &waiting.ports);

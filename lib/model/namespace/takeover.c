@@ -37,9 +37,21 @@ static const struct codec_field successor_fields[] = {
 		      "known"),
 	FIELD(struct successor, entrypoint, CODEC_STRING, .note = "the same for its words"),
 	FIELD(struct successor, command, CODEC_STRING, .note = "the same for its words"),
+	FIELD(struct successor, has_visitors, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "read the original's rules for their addresses"),
 	FIELD_END,
 };
 const struct codec_schema successor_schema = SCHEMA(successor);
+
+static const struct codec_field directive_fields[] = {
+	FIELD(struct directive, file, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct directive, name, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "a web server's keyword, or `unread`"),
+	FIELD(struct directive, value, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "a network, a header, or why the file was not read"),
+	FIELD_END,
+};
+const struct codec_schema directive_schema = SCHEMA(directive);
 
 static const struct codec_field original_findings_fields[] = {
 	FIELD(struct original_findings, id, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -48,6 +60,12 @@ static const struct codec_field original_findings_fields[] = {
 	FIELD(struct original_findings, command, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the entry point or the command would change"),
 	FIELD(struct original_findings, image_gone, CODEC_BOOL, .flags = CODEC_OMIT),
+	{ .key = "directives",
+	  .type = CODEC_LIST,
+	  .offset = offsetof(struct original_findings, directives.items),
+	  .count_offset = offsetof(struct original_findings, directives.count),
+	  .schema = &directive_schema,
+	  .note = "the parts of its configuration about visitors' addresses" },
 	FIELD_END,
 };
 const struct codec_schema original_findings_schema = SCHEMA(original_findings);

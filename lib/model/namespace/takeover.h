@@ -26,12 +26,22 @@ struct successor {
 	char *id;		    /* of the original */
 	struct pairs variables;	    /* an empty text stands for a value that is not known */
 	char *entrypoint, *command; /* NULL: it is not compared */
+	bool has_visitors;	    /* the findings have `directives` */
+};
+/* A part of a web server's configuration that concerns the visitor's address. */
+struct directive {
+	char *file, *name, *value;
+};
+struct directives {
+	struct directive *items;
+	size_t count;
 };
 struct original_findings {
 	char *id;
 	char **variables; /* the names of those that would change, appear or disappear */
 	bool command;	  /* the entry point or the command would change */
 	bool image_gone;
+	struct directives directives;
 };
 /* A running container that belongs to neither the project nor Ployz. */
 struct neighbour {
@@ -71,6 +81,7 @@ struct takeover_order { /* agentd.takeover */
 };
 DEFINE_MODEL(original);
 DEFINE_MODEL(successor);
+DEFINE_MODEL(directive);
 DEFINE_MODEL(original_findings);
 DEFINE_MODEL(neighbour);
 DEFINE_MODEL(takeover_findings);

@@ -11,7 +11,7 @@ struct project_options {
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build, pull, no_port_check, take_over, no_take_over;
-	bool accept_neighbours, accept_hidden_data, not_a_copy;
+	bool accept_neighbours, accept_bypassed_rules, accept_hidden_data, not_a_copy;
 	char *watch;
 	bool rollback, rehearse;
 	struct rehearsal_consent accepts;
@@ -47,7 +47,9 @@ const struct verb_options options_file = { file_rows, sizeof(struct project_opti
 		OPTION("accept-variables", CONFIG_BOOL, files.accepts_variables, NULL,      \
 		       "let variables return to replaced values, or differ in a takeover"), \
 		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
-		       "take a project over although other containers use its networks")
+		       "take a project over although other containers use its networks"),   \
+		OPTION("accept-bypassed-rules", CONFIG_BOOL, accept_bypassed_rules, NULL,   \
+		       "make a first deploy although rules for visitors' addresses stop applying")
 #define HIDDEN_DATA_OPTION                                                  \
 	OPTION("accept-hidden-data", CONFIG_BOOL, accept_hidden_data, NULL, \
 	       "let a service lose a volume or a host path, or replace another project")
@@ -141,7 +143,7 @@ static int check_images(struct ployzctl *ctl, const struct plan *plan)
 }
 
 /* Plans without building or storing anything. The caller frees *ret. */
-static int plan_project(const struct project *project, bool explain, struct plan **ret)
+static int plan_project(struct project *project, bool explain, struct plan **ret)
 {
 	struct ployzctl *ctl = project->ctl;
 	const struct plan_request request = { .manifest = project->manifest,
@@ -177,13 +179,15 @@ static int measure_takeover(const struct project *project, struct plan *plan, st
 	return await_report(project->ctl, &failure);
 }
 
-static void print_shared_paths(const struct project *project, FILE *to)
+static void print_later_steps(const struct project *project, FILE *to)
 {
 	_cleanup_(strv_freep) char **lines =
 		shared_paths_lines(project->takeover.found, project->manifest);
 
 	fflush(stdout);
 	for (char **line = lines; line && *line; line++)
+		terminal_line(to, "%s", *line);
+	for (char **line = project->takeover.later; line && *line; line++)
 		terminal_line(to, "%s", *line);
 }
 
@@ -202,6 +206,7 @@ static int read_project(struct project *project, const struct project_options *o
 	int code = 0;
 
 	project->keeps_data = !options->accept_hidden_data;
+	project->accepts_bypassed_rules = options->accept_bypassed_rules;
 	project->not_a_copy = options->not_a_copy;
 	project->rehearsal.accepts = options->accepts;
 	project->takeover.is_requested = options->take_over;
@@ -299,7 +304,7 @@ int verb_plan(struct ployzctl *ctl, const struct command *command, rehearse_fn r
 		moves_show(ctl, moves);
 	else if (ctl->options.json)
 		session_json(&plan_schema, plan);
-	print_shared_paths(&project, ctl->options.json ? stderr : stdout);
+	print_later_steps(&project, ctl->options.json ? stderr : stdout);
 	if (plan->n_refusals && screen_is_brief(ctl))
 		return deploy_task_refuse(
 			&(struct deploy_task){ .verb = VERB_DEPLOY,
@@ -349,7 +354,7 @@ static int supply(struct project *project, struct deploy_task *task,
 	int code = 0;
 
 	if (!changed && !project->values.n_sets && !node_item(project->compose.builds, 0) &&
-	    !task->takeover && !project->takeover.unsearched &&
+	    !task->takeover && !project->takeover.unsearched && !visitor_rules_exist(project) &&
 	    !(options->rehearse && task->unnamed))
 		return 0;
 	takeover_print(project, stderr);
@@ -369,7 +374,7 @@ static int supply(struct project *project, struct deploy_task *task,
 		moves_print(moves, stderr);
 	code = takeover_check_search(project, plan);
 	if (!code && !options->take_over)
-		print_shared_paths(project, stderr);
+		print_later_steps(project, stderr);
 	if (!code)
 		code = takeover_confirm(project) ?: project_variables_confirm(project, changed);
 	if (code)
@@ -535,7 +540,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 		record_store(&project.values);
 	code = watch_run(&watch, &task, code);
 	if (task.committed || (!code && ctl->options.dry_run))
-		print_shared_paths(&project, stderr);
+		print_later_steps(&project, stderr);
 	return code;
 }
 

@@ -258,6 +258,7 @@ static int check_name(struct project *project)
 
 	if (read_head(reading))
 		return reading->head_code;
+	project->is_first = !reading->head || !reading->head->n_services;
 	if (safeguards_check_name(reading->head, &request, &failure) < 0)
 		return session_report(&failure);
 	return 0;

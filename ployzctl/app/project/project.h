@@ -21,6 +21,7 @@ struct project_takeover {
 	struct pairs digests, hostnames; /* of its containers, as in struct deploy_request */
 	char **remarks;			 /* the notes and warnings that are not printed yet */
 	char **details;			 /* those of them that a terminal omits */
+	char **later;			 /* the steps for the kept proxy after the commit */
 };
 
 /* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
@@ -29,9 +30,11 @@ struct project {
 	struct ployzctl *ctl;
 	const char *action; /* completes "cannot" */
 	bool offline;
-	bool keeps_data;	 /* see struct deploy_task */
-	bool is_foreign;	 /* likewise */
-	bool not_a_copy;	 /* likewise */
+	bool keeps_data; /* see struct deploy_task */
+	bool is_foreign; /* likewise */
+	bool not_a_copy; /* likewise */
+	bool is_first;	 /* the namespace has no services yet */
+	bool accepts_bypassed_rules;
 	char identity[32];	 /* the `project` for its head; empty: none */
 	bool builds;		 /* builds_run() will follow, unless the deploy is refused */
 	struct builder *builder; /* NULL until builds_begin() */
@@ -127,6 +130,22 @@ void successors_judge(const struct project *project, const struct takeover_findi
  * read before the plan; the caller owns them. */
 char **neighbours_judge(const struct project *project, const struct takeover_findings *findings,
 			const json_t *fallback, struct plan *plan);
+/* Returns the steps for the fallback's certificates that also cover a host of the project, or NULL.
+ * The caller owns them. */
+char **neighbours_later_steps(const struct manifest *manifest, const json_t *fallback);
+
+/* --- visitor-rules.c (pure decision): the judging functions add their refusals to the plan */
+
+/* Whether the service has a route that admits everyone. */
+bool visitor_rules_concern(const struct service *service);
+/* Whether the files of a first deploy must be judged. */
+bool visitor_rules_exist(const struct project *project);
+/* `gateways` is the network from which they connect. `findings` may be NULL. */
+void visitor_rules_judge(const struct project *project, const struct takeover_findings *findings,
+			 const char *gateways, struct plan *plan);
+/* `rules` are those of the chain DOCKER-USER on the takeover's machine. */
+void visitor_rules_judge_firewall(const struct project *project, char *const *rules,
+				  struct plan *plan);
 
 /* --- takeover.c: carries those decisions out, and prints their results */
 
@@ -135,9 +154,9 @@ int takeover_search(struct project *project);
 int takeover_prepare(struct project *project);
 /* Makes the task a takeover if there is a project; the task borrows from `project`. */
 int takeover_add(struct project *project, const char *image_option, struct deploy_task *task);
-/* Adds to the plan the refusals that follow from the containers on the project's machine. With
- * `only_plans`, a key that may not take over gets a warning instead. */
-int takeover_check_containers(const struct project *project, bool only_plans, struct plan *plan);
+/* Adds to the plan the refusals that follow from the containers on the project's machine, and from
+ * rules for visitors. With `only_plans`, a key that may not take over gets a warning instead. */
+int takeover_check_containers(struct project *project, bool only_plans, struct plan *plan);
 int takeover_check_search(const struct project *project, const struct plan *plan);
 void takeover_print(const struct project *project, FILE *to);
 /* Shows what the deploy takes, and asks, unless no consent is needed. */

@@ -62,8 +62,7 @@ static void warn_of_bypass(const char *machine, char *const *rules)
 		return;
 	terminal_line(stderr,
 		      "warning: the routes bypass these rules in the chain DOCKER-USER of machine "
-		      "%s, and every machine serves them; to keep a port closed, give its route "
-		      "`allow`, or publish it with `mode: host`:",
+		      "%s, and every machine serves them:",
 		      machine);
 	for (; *rules; rules++)
 		terminal_line(stderr, "  %s", *rules);
@@ -107,8 +106,10 @@ int takeover_check_firewall(const struct project *project, struct plan *plan)
 				     takeover_running(found) &&
 					     is_needed(&report->found.problems[j], answers.count),
 				     plan);
-		if (report && i == 0 && (routes->http || routes->listens))
+		if (report && i == 0 && (routes->http || routes->listens)) {
 			warn_of_bypass(answer->machine, report->bypassed);
+			visitor_rules_judge_firewall(project, report->bypassed, plan);
+		}
 	}
 	return 0;
 }

@@ -81,6 +81,17 @@ static void add_nginx(char ***lines, char *const *senders)
 	add_line(lines, "       real_ip_header proxy_protocol;");
 }
 
+/* nginx applies the protocol of one `listen` to all servers with that port. */
+static void add_manager(char ***lines)
+{
+	add_line(lines, "     Nginx Proxy Manager has no setting for it, so add to its "
+			"/data/nginx/custom/http.conf:");
+	add_line(lines, "       server { listen 80 proxy_protocol; listen 443 ssl proxy_protocol; "
+			"server_name ployz.invalid; ssl_reject_handshake on; }");
+	add_line(lines, "     and to server_proxy.conf in that directory:");
+	add_line(lines, "       real_ip_header proxy_protocol;");
+}
+
 /* An image with an unknown name gets the settings of all proxies. */
 static void add_settings(char ***lines, const struct neighbour *proxy)
 {
@@ -91,6 +102,10 @@ static void add_settings(char ***lines, const struct neighbour *proxy)
 	static char *const loopback[] = { "127.0.0.1", NULL };
 	bool is_known = false;
 
+	if (strstr(proxy->image, "nginx-proxy-manager")) {
+		add_manager(lines);
+		return;
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 		is_known |= strstr(proxy->image, kinds[i].word) != NULL;
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
@@ -189,5 +204,82 @@ char **neighbours_judge(const struct project *project, const struct takeover_fin
 				"network %s",
 				other->name, other->network);
 	}
+	return lines;
+}
+
+/* --- the certificates of the fallback */
+
+static bool covers(const char *name, const char *host)
+{
+	return strcasecmp(name, host) == 0 ||
+	       (*name == '*' && strcasecmp(name + 1, strchrnul(host, '.')) == 0);
+}
+
+static void add_shared(char ***lines, char *const *hosts, const char *certificate, const char *port)
+{
+	_cleanup_(strv_freep) char **names = strv_split(certificate, " "), **moved = NULL,
+				   **kept = NULL;
+	_cleanup_free_ char *list = NULL, *options = NULL;
+
+	for (char **name = names; name && *name; name++) {
+		bool stays = true;
+
+		for (char *const *host = hosts; host && *host; host++) {
+			if (covers(*name, *host))
+				strv_push_unique(&moved, xstrdup(*host));
+			else if (covers(*host, *name))
+				strv_push_unique(&moved, xstrdup(*name));
+			stays &= !covers(*host, *name);
+		}
+		if (stays)
+			strv_push(&kept, xstrdup(*name));
+	}
+	if (!moved || !kept)
+		return;
+	list = strv_join(moved, ", ");
+	options = strv_join(kept, ",");
+	add_line(lines,
+		 "The kept proxy has one certificate for %s and %s. After the takeover:", options,
+		 list);
+	add_line(lines,
+		 "  - Browsers send requests for %s over their HTTP/2 connections to that "
+		 "proxy, unless it answers with status 421:",
+		 list);
+	add_line(lines, "      nginx: in the `server` of such a host, replace each `location` with "
+			"`return 421;`, and reload");
+	add_line(lines, "      Caddy: add `strict_sni_host on` to the global option `servers`, and "
+			"reload");
+	add_line(lines, "      others: see \"Keep an existing proxy\" in the manual");
+	if (strv_count(kept) == strv_count(names) || strchr(certificate, '*'))
+		return;
+	add_line(lines,
+		 "  - Its renewal fails as a whole, so order it again without %s. With "
+		 "`certbot --nginx` on the host, take NAME from `certbot certificates`:",
+		 list);
+	add_line(lines,
+		 "      certbot certonly --nginx --http-01-port %s --cert-name NAME -d %s && "
+		 "nginx -s reload",
+		 port, options);
+}
+
+char **neighbours_later_steps(const struct manifest *manifest, const json_t *fallback)
+{
+	const char *port = strrchr(json_string_value(json_object_get(fallback, "http")) ?: "", ':');
+	_cleanup_(strv_freep) char **hosts = NULL;
+	const json_t *certificate = NULL;
+	char **lines = NULL;
+	size_t at = 0;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_routes; j++) {
+			const struct http_route *route = manifest->services[i].routes[j].http;
+
+			for (char **host = route ? route->hosts : NULL; host && *host; host++)
+				if (!streq(*host, ROUTE_DEFAULT_HOST))
+					strv_push_unique(&hosts, xstrdup(*host));
+		}
+	json_array_foreach (json_object_get(fallback, "certificates"), at, certificate)
+		add_shared(&lines, hosts, json_string_value(certificate) ?: "",
+			   port ? port + 1 : "80");
 	return lines;
 }

@@ -58,6 +58,7 @@ static void describe(struct successor *successor, const struct project *project,
 					   written(project, original, "entrypoint")),
 		.command = command_hash(&project->compose, original->id,
 					written(project, original, "command")),
+		.has_visitors = visitor_rules_concern(service) && !project->accepts_bypassed_rules,
 	};
 	for (size_t i = 0; i < service->env.count; i++) {
 		const struct setting *variable = &service->env.items[i];

@@ -1,6 +1,7 @@
 /* Prepares the first deploy of a project that Compose has run on one of the machines. */
 #include "ployzctl/app/project/project.h"
 
+#include "lib/base/address.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/core/screen.h"
 
@@ -10,6 +11,7 @@ void takeover_clear(struct project_takeover *takeover)
 	strv_free(takeover->unsearched);
 	strv_free(takeover->remarks);
 	strv_free(takeover->details);
+	strv_free(takeover->later);
 	pairs_free(&takeover->digests);
 	pairs_free(&takeover->hostnames);
 }
@@ -83,22 +85,47 @@ int takeover_add(struct project *project, const char *image_option, struct deplo
 	return 0;
 }
 
-static int check_neighbours(const struct project *project, const struct takeover_findings *findings,
+static int check_neighbours(struct project *project, const struct takeover_findings *findings,
 			    struct plan *plan)
 {
 	_cleanup_json_ json_t *status = NULL;
 	_cleanup_(strv_freep) char **lines = NULL;
+	const json_t *fallback = NULL;
 
-	if (findings->n_neighbours && await_status(project->ctl, project->takeover.found->machine,
-						   "routed", REQUEST_USEC, &status) < 0)
+	if ((findings->n_neighbours || plan->n_routes) &&
+	    await_status(project->ctl, project->takeover.found->machine, "routed", REQUEST_USEC,
+			 &status) < 0)
 		return await_report(project->ctl, NULL);
-	lines = neighbours_judge(project, findings, json_object_get(status, "fallback"), plan);
+	fallback = json_object_get(status, "fallback");
+	lines = neighbours_judge(project, findings, fallback, plan);
 	for (char **line = lines; line && *line; line++)
 		terminal_line(stderr, "%s", *line);
+	strv_free(project->takeover.later);
+	project->takeover.later = neighbours_later_steps(project->manifest, fallback);
 	return 0;
 }
 
-int takeover_check_containers(const struct project *project, bool only_plans, struct plan *plan)
+/* The subnets of all machines are in one network of 16 bits. */
+static int check_visitors(const struct project *project, const struct takeover_findings *findings,
+			  struct plan *plan)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_free_ char *gateways = NULL;
+	struct prefix subnet;
+
+	if (!findings && !visitor_rules_exist(project))
+		return 0;
+	if (await_keyring(project->ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(project->ctl, &failure);
+	for (struct map_item *i = NULL; !gateways && (i = map_next(&keyring.members, i));)
+		if (prefix_parse(((const struct member *)i->value)->subnet ?: "", &subnet) == 0)
+			gateways = xasprintf("%d.%d.0.0/16", subnet.bytes[0], subnet.bytes[1]);
+	visitor_rules_judge(project, findings, gateways ?: "10.0.0.0/8", plan);
+	return 0;
+}
+
+int takeover_check_containers(struct project *project, bool only_plans, struct plan *plan)
 {
 	static const struct takeover_findings none;
 	const struct takeover *found = project->takeover.found;
@@ -107,23 +134,26 @@ int takeover_check_containers(const struct project *project, bool only_plans, st
 	_cleanup_(takeover_freep) struct takeover *answer = NULL;
 
 	if (!found || !found->n_containers)
-		return 0;
+		return check_visitors(project, NULL, plan);
 	request = successors_request(project);
+	/* The engine makes several archives for each service with a route. */
 	if (await_machine(project->ctl, SUBJECT_AGENT_PROJECT, found->machine, request,
-			  REQUEST_USEC, (void *)&answer, &failure) < 0 &&
+			  CHANGE_USEC + plan->n_routes * REQUEST_USEC, (void *)&answer,
+			  &failure) < 0 &&
 	    (!only_plans || failure.cause != CAUSE_UNAUTHORISED))
 		return await_report(project->ctl, &failure);
 	if (answer) {
 		const struct takeover_findings *findings = answer->findings ?: &none;
 
 		successors_judge(project, findings, plan);
-		return check_neighbours(project, findings, plan);
+		return check_neighbours(project, findings, plan)
+			       ?: check_visitors(project, findings, plan);
 	}
 	terminal_line(
 		stderr,
 		"warning: cannot check the variables and the other containers on machine %s: %s",
 		found->machine, failure.message);
-	return 0;
+	return check_visitors(project, NULL, plan);
 }
 
 int takeover_check_search(const struct project *project, const struct plan *plan)

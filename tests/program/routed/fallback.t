@@ -55,6 +55,7 @@ caddy_start() {
 		https_port $old_https
 		default_bind 127.0.0.1
 		servers {
+			$(grep -o 'strict_sni_host [a-z]*' docs/visitors.md)
 			$protocol
 		}
 	}
@@ -80,6 +81,9 @@ traefik_start() {
 	    plain: {rule: 'PathPrefix("/")', priority: 1, service: echo}
 	    secure: {rule: 'PathPrefix("/")', service: echo, tls: {}}
 	    sockets: {rule: 'Path("/echo")', service: sockets}
+	$(grep '^    moved: {rule' docs/visitors.md)
+	  middlewares:
+	$(grep '^    moved: {ipAllowList' docs/visitors.md)
 	  services:
 	    echo: {loadBalancer: {servers: [{url: 'http://127.0.0.1:$echo_port'}]}}
 	    sockets: {loadBalancer: {servers: [{url: 'http://127.0.0.1:$app_port'}]}}
@@ -163,7 +167,7 @@ prepare >"$work/out" 2>&1 && haproxy_start && routed_start || bail "$(cat "$work
 is "$(status | jq -c '.ok | has("fallback")')" false 'the status has no fallback'
 routed_more="$usual $fallback"
 restart_routed
-is "$(status | jq -c .ok.fallback)" "{\"http\":\"127.0.0.1:$old_http\",\"https\":\"127.0.0.1:$old_https\",\"proxy_protocol\":true}" \
+is "$(status | jq -c .ok.fallback)" "{\"http\":\"127.0.0.1:$old_http\",\"https\":\"127.0.0.1:$old_https\",\"proxy_protocol\":true,\"certificates\":[]}" \
 	'  until one is set'
 ok '  whose proxy must move' within 30 status_shows 'move the proxy that has the port'
 ok '  and does not answer yet' within 30 has_problems 2 'does not answer: Connection refused' || diag "$(status)"
@@ -187,6 +191,8 @@ for proxy in traefik caddy nginx; do
 	ok '  and whatever the visitor claims' sees $VISITOR http old.test / -H 'X-Forwarded-For: 127.0.0.1'
 	ok '  it gets challenges' sees $VISITOR http old.test /.well-known/acme-challenge/0123456789012345678901234
 	like "$(timeout --preserve-status 2 linger -w 1 -d 0 -H old.test "$gateway")" 'echoes [1-9].* cut 0 refused 0 wrong 0' '  and WebSockets'
+	[ $proxy = nginx ] ||
+		is "$(visit https old.test / -H 'Host: shop.example.com' -o /dev/null -w '%{http_code}')" 421 '  and refuses a reused connection for a host that has moved'
 	[ $proxy = nginx ] || end_pid "$proxy_pid"
 done
 ok 'it gets TLS without a server name' sees $VISITOR https 127.0.0.1 / --insecure
@@ -223,6 +229,47 @@ ok "the other host's connection has lasted" alive "$kept_old"
 kill -TERM $load_pid
 wait $load_pid
 is $? 0 '  and none of its requests has failed' || diag "$(cat "$work/load")"
+
+# --- the proxy's certificates
+# sites_start DAYS: nginx has the layout of Nginx Proxy Manager, and the lines of the manual for it.
+sites_start() {
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=site -days "$1" -keyout "$work/site.key" \
+		-addext subjectAltName=DNS:a.test,DNS:b.test -out "$work/site.crt" 2>"$work/openssl.log" || bail "$(cat "$work/openssl.log")"
+	guide=$(sed -n "/^Nginx Proxy Manager/,/^For/ { s/listen 80/listen 127.0.0.1:$old_http/; s/listen 443/listen 127.0.0.1:$old_https/; /^    /p; }" docs/visitors.md)
+	cat >"$work/nginx.conf" <<-END
+	daemon off; pid $work/nginx.pid; events {}
+	http {
+		access_log off;
+		set_real_ip_from 127.0.0.1;
+		real_ip_header X-Real-IP;
+		server { listen 127.0.0.1:$old_http; listen 127.0.0.1:$old_https ssl; ssl_certificate $work/old.test.pem; ssl_certificate_key $work/old.test.pem; return 444; }
+		server {
+			listen 127.0.0.1:$old_http; listen 127.0.0.1:$old_https ssl; server_name a.test b.test;
+			ssl_certificate $work/site.crt; ssl_certificate_key $work/site.key;
+			location / { proxy_pass http://127.0.0.1:$echo_port; proxy_set_header X-Forwarded-For \$remote_addr; }
+			$(echo "$guide" | tail -n 1)
+		}
+		$(echo "$guide" | head -n 1)
+	}
+	END
+	end_pid "$proxy_pid"
+	start "$work/nginx.log" nginx -e stderr -c "$work/nginx.conf"
+	proxy_pid=$started
+}
+expiring() {
+	status | jq -r '[.. | objects | select(.kind == "fallback-expiring") | .object] | join(" ")'
+}
+has_expiring() {
+	[ "$(expiring)" = "$1" ]
+}
+sites_start 13
+ok "Nginx Proxy Manager's layout gets the visitor's address" within 30 sees $VISITOR http a.test / -H 'X-Real-IP: 10.0.0.1' || diag "$(cat "$work/nginx.log")"
+is "$(expiring)" '' 'a certificate is not known before a visit with TLS'
+ok '  which has the address too' eval 'sees $VISITOR https a.test / --insecure && sees $VISITOR https b.test / --insecure'
+ok '  and then it is a problem that it ends in 13 days' within 30 has_expiring a.test || diag "$(status)"
+is "$(status | jq -c '.ok.fallback.certificates | sort')" '["a.test b.test","old.test"]' 'the status has the names of each certificate'
+sites_start 15
+ok 'a renewal ends the problem' within 60 has_expiring ''
 
 # --- without the protocol
 routed_more="$routed_more --gateway-fallback-proxy-protocol=no"

@@ -138,11 +138,43 @@ static void try_neighbour(const struct neighbour_row *row)
 	is(result, row->expected ?: "", row->name);
 }
 
+static void configurations(void)
+{
+	static const char rule[] = "allow 10.0.0.0/8;";
+	_cleanup_json_ json_t *container =
+		json_of("{'Args':['-c','httpd --config=/a.conf -h /www -c /etc/b.conf'],"
+			"'Mounts':[{'Destination':'/data'},{'Destination':'/srv/Caddyfile'}]}");
+	_cleanup_(strv_freep) char **paths = findings_configurations(container);
+	_cleanup_free_ char *last = strv_join(paths + strv_count(paths) - 3, " ");
+	_cleanup_(original_findings_freep) struct original_findings *found =
+		codec_new(&original_findings_schema);
+	const struct directives *list = &found->directives;
+	unsigned char archive[4 * TAR_BLOCK] = { 0 };
+	struct engine_answer answer = { .status = 200,
+					.body = (char *)archive,
+					.size = sizeof(archive) };
+
+	is(last, "/var/www/html/.htaccess /a.conf /srv/Caddyfile",
+	   "arguments and mounts add configuration files");
+	tar_header("nginx/site.conf", strlen(rule), archive);
+	memcpy(archive + TAR_BLOCK, rule, sizeof(rule));
+	findings_read_configuration(found, "/data/nginx", &answer);
+	is(list->count == 1 ? list->items[0].file : NULL, "/data/nginx/site.conf",
+	   "a rule has the path of its file");
+	findings_read_configuration(found, "/a", &(struct engine_answer){ .status = 404 });
+	ok(list->count == 1, "an absent path has no rule");
+	findings_read_configuration(found, "/etc",
+				    &(struct engine_answer){ .error = -EFBIG, .message = "large" });
+	is(list->count == 2 ? list->items[1].name : NULL, "unread",
+	   "a large one is not passed over");
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(change_rows); i++)
 		try_change(&change_rows[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(neighbour_rows); i++)
 		try_neighbour(&neighbour_rows[i]);
+	configurations();
 	return tap_done();
 }

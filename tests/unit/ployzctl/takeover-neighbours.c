@@ -30,6 +30,9 @@ static const struct row {
 	  "the proxy o", "trustedIPs=10.0.0.1,10.0.1.1", .absent = "a route in" },
 	{ "or those of all proxies", OTHER("i", EDGE PORT(80)), ROUTED, "the proxy o",
 	  .line = "set_real_ip_from 127.0.0.1;" },
+	{ "Nginx Proxy Manager gets files of its own",
+	  OTHER("jc21/nginx-proxy-manager:2", EDGE PORT(80)), ROUTED, "the proxy o",
+	  "/data/nginx/custom/http.conf", .absent = "in each `listen`" },
 	{ "and ask for missing routes", OTHER("i", EDGE PORT(80)), PLAIN, "the proxy o",
 	  .line = "a route in" },
 	{ "a proxy without HTTPS gets no fallback for it", OTHER("i", EDGE PORT(80)), ROUTED,
@@ -70,6 +73,40 @@ static void try_row(const struct row *row, const json_t *fallback)
 		tap_show("lines", text);
 }
 
+static const struct later_row {
+	const char *name, *certificate, *host;
+	const char *moved; /* the hosts that need status 421, or NULL for no steps */
+	const char *order; /* the end of certbot's command, or NULL for none */
+} later_rows[] = {
+	{ "a certificate of other hosts needs no step", "a.test b.test", "shop.test",
+	  .moved = NULL },
+	{ "nor does one of only that host", "shop.test", "shop.test", .moved = NULL },
+	{ "nor a default route", "a.test *.test", "*", .moved = NULL },
+	{ "a shared one is ordered again", "a.test Shop.test b.test", "shop.test",
+	  "requests for shop.test over", "port 8080 --cert-name NAME -d a.test,b.test &&" },
+	{ "a wildcard needs only the status", "*.site.test", "shop.site.test",
+	  .moved = "requests for shop.site.test over" },
+	{ "and covers one label", "*.site.test", "a.shop.site.test", .moved = NULL },
+	{ "a wildcard route takes the names below it", "a.site.test b.test", "*.site.test",
+	  "requests for a.site.test over", "-d b.test &&" },
+};
+
+static void try_later(const struct later_row *row)
+{
+	_cleanup_free_ char *source = xasprintf(
+		SERVICE(",'routes':[{'http':{'port':'http','hosts':['%s']}}]"), row->host);
+	_cleanup_(manifest_freep) struct manifest *manifest = decode(&manifest_schema, source);
+	_cleanup_json_ json_t *fallback = json_pack("{s:s, s:[s]}", "http", "127.0.0.1:8080",
+						    "certificates", row->certificate);
+	_cleanup_(strv_freep) char **lines = neighbours_later_steps(manifest, fallback);
+	_cleanup_free_ char *text = strv_join(lines, "\n");
+
+	if (!ok((row->moved ? strstr(text, row->moved) != NULL : !lines) &&
+			(row->order ? strstr(text, row->order) != NULL : !strstr(text, "certbot")),
+		"%s", row->name))
+		tap_show("lines", text);
+}
+
 int main(void)
 {
 	_cleanup_json_ json_t *fallback =
@@ -77,5 +114,7 @@ int main(void)
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_row(&rows[i], fallback);
+	for (size_t i = 0; i < ARRAY_SIZE(later_rows); i++)
+		try_later(&later_rows[i]);
 	return tap_done();
 }
