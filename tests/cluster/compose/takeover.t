@@ -74,9 +74,9 @@ ok 'there is no problem' within 30 ployzctl doctor || diag "$(ployzctl doctor)"
 
 sed -i 's/SAY: one/SAY: two/; s/period: 1s/period: 2s/' compose.yaml
 like "$(on_screen plan | xargs -d '\n')" '~ environment.SAY .*~ stop_grace_period: 1s to 2s' 'a plan has the keys of the file'
-echo 'services: {web: {image: "ployz-hello:1", cap_add: [NET_RAW]}}' >compose.override.yaml
-like "$(on_screen plan | xargs -d '\n')" 'services.web \(ployz-hello:1\) +\+ cap_add: [^ ]* +[^+ ]' 'and of a new service only the privileges'
-like "$(on_screen deploy --dry-run -v)" '\+ ready\.' 'except with -v'
+echo 'services: {web: {image: "ployz-hello:1", cap_add: [NET_RAW]}}' >more.yaml
+like "$(on_screen plan -f compose.yaml -f more.yaml | xargs -d '\n')" 'services.web \(ployz-hello:1\) +\+ cap_add: [^ ]* +[^+ ]' 'and of a new service only the privileges'
+like "$(on_screen deploy --dry-run -v -f compose.yaml -f more.yaml)" '\+ ready\.' 'except with -v'
 run on_screen volume standby wiki/db-data --on m2
 left=$(echo "$out" | perl -0pe '1 while s/.*\n\e\[1A\e\[J//')
 like "$out" 'pass 1' 'a standby shows its passes'
