@@ -550,6 +550,8 @@ static void enable_status(const struct ployzctl *ctl, const struct command *comm
 	if (ctl->verb->effect != VERB_READS || ctl->verb->flags & VERB_SLOW ||
 	    !terminal_status_disturbs())
 		terminal_status_enable(activity);
+	if (ctl->options.brief)
+		terminal_status_repeat_rarely();
 	if (ctl->verb->flags & VERB_SLOW)
 		terminal_status_set("%s", activity);
 }

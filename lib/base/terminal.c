@@ -177,6 +177,7 @@ char *terminal_text(const char *text)
 
 #define STATUS_AFTER_USEC (3 * 1000000ULL)
 #define STATUS_REPEAT_USEC 4500000ULL /* for a line that cannot be erased */
+#define STATUS_RARELY_USEC (60 * 1000000ULL)
 #define STATUS_REDRAW_USEC 250000ULL
 #define STATUS_COLUMNS 80 /* if the terminal states no width */
 #define ERASE_LINE "\r\x1b[K"
@@ -219,6 +220,12 @@ void terminal_status_enable(const char *activity)
 	status.after_usec = terminal_animates() ? STATUS_AFTER_USEC : STATUS_REPEAT_USEC;
 	status.activity = terminal_escape(activity);
 	status.output_usec = status.begun_usec = boot_now_usec();
+}
+
+void terminal_status_repeat_rarely(void)
+{
+	if (!terminal_animates())
+		status.after_usec = STATUS_RARELY_USEC;
 }
 
 void terminal_status_set(const char *format, ...)

@@ -73,6 +73,8 @@ bool terminal_animates(void);
 bool terminal_status_disturbs(void);
 /* Enables the line; NULL disables it. `activity` is copied. */
 void terminal_status_enable(const char *activity);
+/* After this call, an enabled line that cannot be erased appears once a minute. */
+void terminal_status_repeat_rarely(void);
 /* Replaces the activity of an enabled line. In a file or pipe, the line appears only after this
  * call or after other output on stderr, so that a script still gets an empty stderr, or an error of
  * one line. */
