@@ -45,8 +45,9 @@ static char *refuse_device(const char *device, const struct host *host, char **r
 	if (ret_hint)
 		*ret_hint = xasprintf(
 			"on machine %s, describe the device in a file in /etc/cdi that all users "
-			"can "
-			"read%s, and use Docker 28.2, Podman 5.4 or a later version",
+			"can read%s, and use Podman 5.4, Docker 28.2 or a later version; Docker's "
+			"daemon.json must not turn `features.cdi` off, and with Docker 25 to 28.1 "
+			"must turn it on",
 			host->view->member->id,
 			str_starts(device, "nvidia.com/")
 				? " (`nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` there)"

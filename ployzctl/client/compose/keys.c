@@ -17,7 +17,7 @@ enum shape {
 	SHAPE_OBJECTS, /* a list of such maps */
 	SHAPE_NAMED,   /* a map of such maps */
 };
-enum fate { FATE_READ, FATE_COPIED, FATE_IDLE, FATE_LOST, FATE_REFUSED };
+enum fate { FATE_READ, FATE_COPIED, FATE_IDLE, FATE_LOST, FATE_REFUSED, FATE_NEEDED };
 
 struct key {
 	const char *name;
@@ -33,6 +33,7 @@ struct key {
 #define IDLE(name, why) { name, SHAPE_ANY, FATE_IDLE, why, NULL }
 #define LOST(name, why) { name, SHAPE_ANY, FATE_LOST, why, NULL }
 #define REFUSE(name, why) { name, SHAPE_ANY, FATE_REFUSED, why, NULL }
+#define NEEDED(name, why) { name, SHAPE_FLAG, FATE_NEEDED, why, NULL } /* refused if false */
 #define END { .name = NULL }
 
 #define ADDRESSES "Ployz assigns the addresses; use the service's name"
@@ -205,6 +206,8 @@ static const struct key attachment_keys[] = {
 	LOST("link_local_ips", ADDRESSES),
 	LOST("mac_address", ADDRESSES),
 	IDLE("priority", ONE_NETWORK),
+	NEEDED("use_service_name_alias",
+	       "a service always has its name, but only in its own namespace; remove the key"),
 	END,
 };
 
@@ -296,6 +299,7 @@ static const struct key service_keys[] = {
 	READ("tmpfs", TEXTS),
 	COPY("tty", FLAG, "tty"),
 	COPY("ulimits", OBJECT, "resources/ulimits"),
+	REFUSE("umask", "call `umask` in the command or the entry point"),
 	REFUSE("use_api_socket", "bind /var/run/docker.sock under `volumes`"),
 	COPY("user", TEXT, "user"),
 	REFUSE("userns_mode", NO_SETTING),
@@ -357,6 +361,9 @@ static const struct key project_keys[] = {
 	READ("$schema", TEXT),
 	INNER("configs", NAMED, content_keys),
 	INNER("include", OBJECTS, include_keys),
+	REFUSE("jobs", "move a scheduled job to `services`, with `" COMPOSE_OWN
+		       ": {schedule: CRON}` in place of its `triggers`; start any other with "
+		       "`ployzctl run`"),
 	REFUSE("models", "run the model as a service"),
 	READ("name", TEXT),
 	INNER("networks", NAMED, network_keys),
@@ -464,7 +471,8 @@ static void check_members(struct compose *c, const struct node *map, const struc
 			compose_note(c, member, "`%s` has no effect: %s", key->name, key->text);
 		else if (key->fate == FATE_LOST && !is_off(member))
 			compose_warn(c, member, "`%s` has no effect: %s", key->name, key->text);
-		else if (key->fate == FATE_REFUSED && !is_off(member))
+		else if ((key->fate == FATE_REFUSED && !is_off(member)) ||
+			 (key->fate == FATE_NEEDED && node_boolean(member) == 0))
 			compose_error(c, member, "cannot use `%s`: %s", key->name, key->text);
 		else
 			check_shape(c, member, key->shape, key);

@@ -154,8 +154,11 @@ static const struct row rows[] = {
 	{ ROW("no machine has it", "m1; m2", NOTHING, "", WEB(",'devices':['a/b=1']"),
 	      "refused: cannot place slot 0 of service web: m1: it has no device a/b=1; m2: it has "
 	      "no device a/b=1, only a/b=0 => on machine m1, describe the device in a file in "
-	      "/etc/cdi that all users can read, and use Docker 28.2, Podman 5.4 or a later "
-	      "version\n"),
+	      "/etc/cdi that all users can read, and use Podman 5.4, Docker 28.2 or a later "
+	      "version; "
+	      "Docker's daemon.json must not turn `features.cdi` off, and with Docker 25 to 28.1 "
+	      "must "
+	      "turn it on\n"),
 	  .edit = give_device },
 	{ ROW("an instance stays without it", "m1; m2", WEB(",'devices':['a/b=0']"), RUNS,
 	      WEB(",'devices':['a/b=0']"), "no changes\n"),
