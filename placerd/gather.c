@@ -2,6 +2,7 @@
  * planner. */
 #include "placerd/placerd.h"
 
+#include "lib/model/cluster/schedule.h"
 #include "lib/model/namespace/assumption.h"
 #include "lib/model/namespace/takeover.h"
 #include "lib/model/cluster/rehearsal-name.h"
@@ -66,6 +67,26 @@ static bool measure(struct gathering *g, const struct head *head)
 	return g->inquiry.copies;
 }
 
+static void warn_scheduled(struct plan *plan, const struct plan_input *input,
+			   const struct snapshot *s)
+{
+	for (size_t i = 0; input->head && i < input->head->n_services; i++) {
+		const char *service = input->head->services[i].name;
+
+		if (manifest_service(input->manifest, service))
+			continue;
+		for (struct map_item *j = NULL; (j = map_next(&s->stamps, j));) {
+			const struct schedule_record *schedule = ((struct stamp *)j->value)->schedule;
+
+			if (schedule_needs_service(schedule, plan->ns, service))
+				plan_add_warning(plan, warning_new(WARNING_SERVICE_SCHEDULED,
+					OBJECT_OF(service, schedule->name),
+					next_step_new("run `ployzctl schedule rm %s`, and add it again for another service if you still need it", schedule->name),
+					"schedule %s needs service %s, and will fail without it", schedule->name, service));
+		}
+	}
+}
+
 static void answer(struct gathering *g)
 {
 	const struct snapshot *s = g->snapshot;
@@ -118,6 +139,7 @@ static void answer(struct gathering *g)
 	plan = plan_make(&input);
 	if (hides_data(plan) && measure(g, input.head))
 		return;
+	warn_scheduled(plan, &input, s);
 	for (size_t i = 0; i < s->n_warnings; i++)
 		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));
 	log_write(LOG_DEBUG, &(struct log_about){ .ns = plan->ns, .deploy = g->request->deploy },

@@ -40,6 +40,7 @@ static void stamp_free(void *value)
 		return;
 	manifest_free(stamp->manifest);
 	offsite_state_free(stamp->offsite);
+	schedule_record_free(stamp->schedule);
 	free(stamp);
 }
 
@@ -93,7 +94,7 @@ static void forget_undelivered(struct snapshot *s)
 	for (struct map_item *i = NULL; (i = map_next(&s->stamps, i));) {
 		struct stamp *stamp = i->value;
 
-		s->is_protected |= stamp->delivered && stamp->protects;
+		s->is_protected |= stamp->delivered && spare_is_protected_by(stamp->schedule);
 		if (stamp->delivered)
 			stamp->delivered = false;
 		else
@@ -255,16 +256,6 @@ static void check_complete(struct snapshot *s)
 		deferred_schedule(s->reading->completion);
 }
 
-static bool protects(const struct stream_entry *entry)
-{
-	_cleanup_(schedule_record_freep) struct schedule_record *schedule = nullptr;
-
-	if (subject_match(SUBJECT_SCHEDULE, entry->subject, nullptr, nullptr))
-		codec_parse(&schedule_record_schema, entry->data, entry->size, CODEC_LENIENT,
-			    (void **)&schedule, nullptr);
-	return spare_is_protected_by(schedule);
-}
-
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct snapshot *s = userdata;
@@ -279,12 +270,14 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		view_take(&s->view, entry->subject, entry->sequence, entry->data, entry->size);
 		stamp = xmalloc(sizeof(*stamp));
 		*stamp = (struct stamp){ .sequence = entry->sequence,
-					 .time_usec = entry->time_usec,
-					 .protects = protects(entry) };
+					 .time_usec = entry->time_usec };
 		map_put(&s->stamps, entry->subject, stamp);
 		if (subject_match(SUBJECT_OFFSITE_SAVED, entry->subject, NULL, NULL))
 			codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
 				    (void **)&stamp->offsite, NULL);
+		if (subject_match(SUBJECT_SCHEDULE, entry->subject, NULL, NULL))
+			codec_parse(&schedule_record_schema, entry->data, entry->size, CODEC_LENIENT,
+				    (void **)&stamp->schedule, NULL);
 	}
 	stamp->delivered = true;
 	if (own) {

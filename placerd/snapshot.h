@@ -17,8 +17,8 @@ struct stamp {
 	bool delivered;		   /* the current reading has confirmed the entry */
 	struct manifest *manifest; /* for a head: the committed manifest, if it has been read */
 	bool has_split_hash; /* the head's hash is the `split_hash` of that manifest's release */
-	struct offsite_state *offsite; /* for the entry of the backups, if it can be decoded */
-	bool protects;		       /* for a schedule: as from spare_is_protected_by() */
+	struct offsite_state *offsite;	  /* for the entry of the backups, if it can be decoded */
+	struct schedule_record *schedule; /* for the entry of a schedule, likewise */
 };
 struct namespace_entry {
 	const struct head *head; /* borrowed from the view */

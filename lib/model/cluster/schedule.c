@@ -181,3 +181,26 @@ struct schedule_run *schedule_find_run(const struct schedule_state *state, int64
 			return &state->runs[i];
 	return NULL;
 }
+
+/* The first target of `run` and `exec` is the only one; the container's command follows it. */
+bool schedule_needs_service(const struct schedule_record *schedule, const char *ns,
+			    const char *service)
+{
+	static char *const verbs[] = { "run", "exec", "restart", "scale", NULL };
+	_cleanup_free_ char *prefix = xasprintf("%s/", ns);
+
+	if (!schedule || !schedule->command || !strv_contains(verbs, schedule->command[0]))
+		return false;
+	for (char **word = schedule->command + 1; *word; word++) {
+		_cleanup_free_ char *name = NULL;
+
+		if (!str_starts(*word, prefix))
+			continue;
+		name = xstrndup(*word + strlen(prefix), strcspn(*word + strlen(prefix), "/="));
+		if (streq(name, service))
+			return true;
+		if (streq(schedule->command[0], "run") || streq(schedule->command[0], "exec"))
+			break;
+	}
+	return false;
+}

@@ -49,6 +49,9 @@ struct schedule_record {
 	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(schedule_record);
+/* Whether its command has this service as a target. `schedule` may be NULL. */
+bool schedule_needs_service(const struct schedule_record *schedule, const char *ns,
+			    const char *service);
 
 enum run_outcome { RUN_RUNNING, RUN_SUCCEEDED, RUN_FAILED, RUN_MISSED, RUN_UNKNOWN };
 extern const char *const run_outcome_names[];
