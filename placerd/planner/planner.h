@@ -426,6 +426,8 @@ void emptied_warn(struct planning *planning);
 /* `was` is the committed route of the same key, or NULL. */
 void protection_warn(struct planning *planning, const struct head_route *route,
 		     const struct head_route *was);
+/* Warns about the routes that are open below a protected one, with another kind if that is new. */
+void protection_warn_open(struct planning *planning);
 
 /* --- routes.c */
 

@@ -321,6 +321,7 @@ void routes_plan(struct planning *planning)
 						 : ROUTE_CHANGE);
 		protection_warn(planning, route, was);
 	}
+	protection_warn_open(planning);
 	for (size_t i = 0; head && i < head->n_routes; i++)
 		if (!head_route(wanted, head->routes[i].key))
 			add_row(planning->plan, head->routes[i].key, NULL, ROUTE_REMOVE);

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "lib/base/str.h"
 
@@ -113,6 +114,13 @@ static char *simple_path(const char *path)
 	if (!simple.size)
 		strbuf_puts(&simple, "/");
 	return strbuf_steal(&simple);
+}
+
+bool route_path_covers(const char *above, const char *path)
+{
+	const size_t length = streq(above, "/") ? 0 : strlen(above);
+
+	return strncasecmp(path, above, length) == 0 && (!path[length] || path[length] == '/');
 }
 
 static bool has_segment(const char *path, const char *segment)

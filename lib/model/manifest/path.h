@@ -23,5 +23,7 @@ const char *file_path_error(const char *path);
 char *route_path_error(const char *path);
 /* Counts the non-empty segments: 2 for /a/b. */
 int route_path_segments(const char *path);
+/* Whether a route's path is at or below that of another, without regard to letter case. */
+bool route_path_covers(const char *above, const char *path);
 
 #endif

@@ -32,6 +32,7 @@ struct route_options {
 	char *redirect;
 	struct setting *auth; /* a secret with lines USER:PASSWORD, or NULL */
 	char **allow;	      /* networks; NULL: all */
+	bool open;	      /* it is meant for everyone, although it is below a protected route */
 	uint64_t timeout;     /* µs; 0: the gateway's default */
 	enum backend_protocol protocol;
 	bool proxy_protocol;
@@ -42,27 +43,28 @@ extern const struct codec_schema route_options_schema;
 
 /* The rows of the member `at` of `type`, whose keys are those of the enclosing object. */
 #define ROUTE_OPTION(type, at, key, codec, ...) FIELD_KEY(type, at key, #key, codec, __VA_ARGS__)
-#define ROUTE_OPTION_FIELDS(type, at)                                                         \
-	ROUTE_OPTION(type, at, tls, CODEC_CUSTOM, .flags = CODEC_NOT_NULL,                    \
-		     .custom = &route_tls_custom),                                            \
-		ROUTE_OPTION(type, at, plain, CODEC_ENUM, .flags = CODEC_OMIT,                \
-			     .names = plain_mode_names, .note = "for requests without TLS"),  \
-		ROUTE_OPTION(type, at, hsts, CODEC_DURATION, .flags = CODEC_OMIT,             \
-			     .max = ROUTE_HSTS_MAX_USEC),                                     \
-		ROUTE_OPTION(type, at, redirect, CODEC_STRING, .max = ROUTE_REDIRECT_MAX,     \
-			     .note = "a URL"),                                                \
-		ROUTE_OPTION(type, at, auth, CODEC_POINTER, .flags = CODEC_NOT_NULL,          \
-			     .schema = &env_value_schema),                                    \
-		ROUTE_OPTION(type, at, allow, CODEC_STRV,                                     \
-			     .flags = CODEC_KEEP_EMPTY | CODEC_NOT_NULL, .note = "networks"), \
-		ROUTE_OPTION(type, at, timeout, CODEC_DURATION, .flags = CODEC_OMIT,          \
-			     .max = ROUTE_TIMEOUT_MAX_USEC),                                  \
-		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,             \
-			     .names = backend_protocol_names),                                \
-		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),      \
-		FIELD_KEY(type, at sticky, "sticky", CODEC_BOOL, .flags = CODEC_OMIT),        \
-		FIELD_KEY(type, at compress, "compress", CODEC_BOOL, .flags = CODEC_OMIT),    \
-		FIELD_KEY(type, at max_errors, "max_errors", CODEC_CUSTOM,                    \
+#define ROUTE_OPTION_FIELDS(type, at)                                                          \
+	ROUTE_OPTION(type, at, tls, CODEC_CUSTOM, .flags = CODEC_NOT_NULL,                     \
+		     .custom = &route_tls_custom),                                             \
+		ROUTE_OPTION(type, at, plain, CODEC_ENUM, .flags = CODEC_OMIT,                 \
+			     .names = plain_mode_names, .note = "for requests without TLS"),   \
+		ROUTE_OPTION(type, at, hsts, CODEC_DURATION, .flags = CODEC_OMIT,              \
+			     .max = ROUTE_HSTS_MAX_USEC),                                      \
+		ROUTE_OPTION(type, at, redirect, CODEC_STRING, .max = ROUTE_REDIRECT_MAX,      \
+			     .note = "a URL"),                                                 \
+		ROUTE_OPTION(type, at, auth, CODEC_POINTER, .flags = CODEC_NOT_NULL,           \
+			     .schema = &env_value_schema),                                     \
+		ROUTE_OPTION(type, at, allow, CODEC_STRV,                                      \
+			     .flags = CODEC_KEEP_EMPTY | CODEC_NOT_NULL, .note = "networks"),  \
+		FIELD_KEY(type, at open, "open", CODEC_BOOL, .flags = CODEC_OMIT | CODEC_NEW), \
+		ROUTE_OPTION(type, at, timeout, CODEC_DURATION, .flags = CODEC_OMIT,           \
+			     .max = ROUTE_TIMEOUT_MAX_USEC),                                   \
+		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,              \
+			     .names = backend_protocol_names),                                 \
+		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),       \
+		FIELD_KEY(type, at sticky, "sticky", CODEC_BOOL, .flags = CODEC_OMIT),         \
+		FIELD_KEY(type, at compress, "compress", CODEC_BOOL, .flags = CODEC_OMIT),     \
+		FIELD_KEY(type, at max_errors, "max_errors", CODEC_CUSTOM,                     \
 			  .custom = &route_max_errors_custom)
 #define ROUTE_HSTS_MAX_USEC (3650LL * 24 * 3600 * 1000000)
 #define ROUTE_TIMEOUT_MAX_USEC (24LL * 3600 * 1000000)
@@ -78,6 +80,10 @@ extern const char *const backend_protocol_names[];
 static inline bool tls_has_certificate(enum tls_mode mode)
 {
 	return mode != TLS_OFF && mode != TLS_PASSTHROUGH;
+}
+static inline bool route_is_protected(const struct route_options *options)
+{
+	return options->auth || options->allow;
 }
 /* Returns the percentage of failed requests above which the route has a problem. */
 int route_max_errors(const struct route_options *options);

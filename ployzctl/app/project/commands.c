@@ -163,6 +163,7 @@ static int plan_project(struct project *project, bool explain, struct plan **ret
 		mistakes_check_unnamed(*ret, project->manifest, project->is_foreign);
 	if (project->keeps_data)
 		mistakes_refuse(ctl, *ret);
+	mistakes_refuse_opening(ctl, *ret);
 	code = check_images(ctl, *ret) ?: takeover_check_containers(project, explain, *ret);
 	return code ?: takeover_check_firewall(project, *ret);
 }
@@ -532,6 +533,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command, rehearse_fn
 	task.is_foreign = project.is_foreign;
 	task.not_a_copy = project.not_a_copy;
 	task.keeps_data = project.keeps_data;
+	task.is_edited = true;
 	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options, rehearse);
 	if (!code && ctl->options.dry_run)

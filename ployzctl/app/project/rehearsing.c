@@ -19,6 +19,7 @@ int rehearsing_run(const struct project *project, rehearse_fn rehearse,
 		.pull = order->pull,
 		.is_step = true,
 		.keeps_data = project->keeps_data,
+		.is_edited = true,
 	};
 	int code = deploy_task_plan(&task);
 

@@ -119,6 +119,8 @@ int deploy_task_plan(struct deploy_task *task)
 		mistakes_check_unnamed(task->plan, task->manifest, task->is_foreign);
 	if (task->keeps_data)
 		mistakes_refuse(ctl, task->plan);
+	if (task->is_edited)
+		mistakes_refuse_opening(ctl, task->plan);
 	if (task->values)
 		compare_drop_unchanged(task->values, &task->plan->differences);
 	show_plan(task, task->plan);

@@ -354,6 +354,7 @@ struct deploy_task {
 	bool unnamed;	 /* the manifest is that of a Compose project without `name` */
 	bool is_foreign; /* another project has deployed the namespace */
 	bool keeps_data; /* a plan that would hide data is refused */
+	bool is_edited;	 /* the manifest is from the user's files, which can declare a route open */
 
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
@@ -399,6 +400,8 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, 
 void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind);
 /* Adds a refusal for each warning that the deploy would hide data, or replace another project. */
 void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan);
+/* Refuses a plan that newly opens a route below a protected one. */
+void mistakes_refuse_opening(struct ployzctl *ctl, struct plan *plan);
 /* If a volume has been deleted, names its backup and requires a confirmation. Returns an exit
  * code, or 0 if the rollback may continue. */
 int mistakes_confirm_rollback(struct deploy_task *task);

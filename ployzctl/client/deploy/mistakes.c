@@ -102,6 +102,26 @@ void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind)
 			strv_push(&plan->warnings, xstrdup(*text));
 }
 
+/* `accept` is the step that accepts the harm, or NULL. */
+static void refuse_kind(const struct ployzctl *ctl, struct plan *plan, enum warning_kind kind,
+			const char *accept)
+{
+	for (size_t i = 0; i < plan->n_warning_details; i++) {
+		const struct warning *warning = &plan->warning_details[i];
+
+		if (warning_is(warning, kind))
+			*array_add(plan->refusals, plan->n_refusals) = (struct plan_refusal){
+				.message = xstrdup(warning->what),
+				.hint = xasprintf("%s%s%s", warning->next ?: "",
+						  warning->next && accept ? "; " : "",
+						  accept ?: ""),
+			};
+	}
+	/* Text would show each of them twice, but a program looks for their kinds. */
+	if (!ctl->options.json)
+		mistakes_drop_warnings(plan, kind);
+}
+
 void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan)
 {
 	static constexpr enum warning_kind KINDS[] = {
@@ -109,23 +129,23 @@ void mistakes_refuse(const struct ployzctl *ctl, struct plan *plan)
 		WARNING_IMAGE_DATA_LOST,  WARNING_VOLUME_AMBIGUOUS,
 	};
 
-	for (size_t k = 0; k < ARRAY_SIZE(KINDS); k++) {
-		for (size_t i = 0; i < plan->n_warning_details; i++) {
-			const struct warning *warning = &plan->warning_details[i];
+	for (size_t i = 0; i < ARRAY_SIZE(KINDS); i++)
+		refuse_kind(ctl, plan, KINDS[i], "to deploy anyway, add --accept-hidden-data");
+}
 
-			if (warning_is(warning, KINDS[k]))
-				*array_add(plan->refusals,
-					   plan->n_refusals) = (struct plan_refusal){
-					.message = xstrdup(warning->what),
-					.hint = xasprintf(
-						"%s%sto deploy anyway, add --accept-hidden-data",
-						warning->next ?: "", warning->next ? "; " : ""),
-				};
-		}
-		/* Text would show each of them twice, but a program looks for their kinds. */
-		if (!ctl->options.json)
-			mistakes_drop_warnings(plan, KINDS[k]);
-	}
+/* While a member runs an older version, the key `open` cannot be used. */
+void mistakes_refuse_opening(struct ployzctl *ctl, struct plan *plan)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(strv_freep) char **older = nullptr;
+	bool opens = false;
+
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		opens |= warning_is(&plan->warning_details[i], WARNING_ROUTE_OPENED);
+	if (opens && await_keyring(ctl, KEYRING_MACHINES, &keyring, nullptr) == 0)
+		older = keyring_older_members(&keyring);
+	if (!older)
+		refuse_kind(ctl, plan, WARNING_ROUTE_OPENED, nullptr);
 }
 
 /* --- rollbacks */

@@ -350,6 +350,11 @@ void risk_print_failover(const struct risk_view *view, const struct risk_loss *l
 void risk_print_loss(const struct risk_view *view, const struct risk_loss *loss);
 void risk_print_table(const struct risk *risk);
 
+/* --- open-routes.c (pure) */
+
+/* `snapshot` may be NULL. */
+void open_route_problems(const struct snapshot *snapshot, struct problem_list *problems);
+
 /* --- branches.c (pure) */
 
 /* Also removes the problems of rehearsals. `snapshot` may be NULL. */

@@ -144,6 +144,7 @@ struct problem_list *status_problems(const struct status *status)
 	protection_problems(status, problems);
 	status_deploy_problems(status, problems);
 	status_site_problems(status, problems);
+	open_route_problems(status->snapshot, problems);
 	branch_problems(status->snapshot, time_now_usec(), problems);
 	reboot_advise(status, problems);
 	causes_find(status, problems);

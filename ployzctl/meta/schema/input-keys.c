@@ -110,6 +110,8 @@ static const struct input_key keys[] = {
 	  NULL },
 	{ "http_route", "allow", "addresses or networks of the clients that are served",
 	  "{'minItems':1,'maxItems':64,'items':" PATTERN("^[0-9A-Fa-f:.]+(/[0-9]+)?$") "}" },
+	{ "http_route", "open",
+	  "the route is meant for everyone, although one above it is protected", NULL },
 	{ "http_route", "timeout", "how long the service may be silent; absent: 5m", NULL },
 	{ "http_route", "sticky", "keep each visitor on one instance, with a cookie", NULL },
 	{ "http_route", "compress", "compress text responses with gzip", NULL },
