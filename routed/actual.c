@@ -291,13 +291,21 @@ char *actual_close_command(const char *reply, const struct table *table)
 	return command.size ? strbuf_steal(&command) : NULL;
 }
 
-/* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N …`.
- */
+static bool shows_stream(const char *line, bool is_grpc)
+{
+	if (str_starts(line, "task="))
+		return strstr(line, " nice=" STREAM_NICE " ");
+	return str_starts(line, "txn=") &&
+	       (strstr(line, " status=101 ") || (is_grpc && strstr(line, " req.st=MSG_DATA ")));
+}
+
+/* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N req.st=STATE …`.
+ * A gRPC call without a response is a stream only if its client has not finished sending. */
 int64_t actual_count_streams(const char *reply, char *const *instances)
 {
 	_cleanup_free_ char *text = xstrdup(reply);
 	int64_t sessions = 0, streams = 0;
-	bool undecided = false;
+	bool undecided = false, is_grpc = false;
 	char *rest = NULL;
 
 	for (char *line = strtok_r(text, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
@@ -309,9 +317,10 @@ int64_t actual_count_streams(const char *reply, char *const *instances)
 			instance = role_instance(line + strlen("server="));
 			undecided = strv_contains(instances, instance);
 			sessions += undecided;
-		} else if ((str_starts(line, "task=") &&
-			    strstr(line, " nice=" EVENT_STREAM_NICE " ")) ||
-			   (str_starts(line, "txn=") && strstr(line, " status=101 "))) {
+		}
+		if (str_starts(line, "task="))
+			is_grpc = strstr(line, " nice=" GRPC_NICE " ");
+		if (shows_stream(line, is_grpc)) {
 			streams += undecided;
 			undecided = false;
 		}

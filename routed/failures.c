@@ -1,5 +1,5 @@
-/* Failures (pure): finds the failed requests in HAProxy's log, and keeps the last ones of each
- * namespace. render.c defines the format of a line. */
+/* Failures (pure): finds the failed and slow requests in HAProxy's log, and keeps the last ones of
+ * each namespace. render.c defines the format of a line. */
 #include <ctype.h>
 #include <fnmatch.h>
 
@@ -7,11 +7,13 @@
 
 #define METHOD_MAX_BYTES 16
 #define TEXT_MAX_BYTES 256
+#define ID_MAX_BYTES 64
 
 /* The strings point into the line. */
 struct logged {
-	const char *ns, *service, *server, *end, *backend, *method, *host, *path;
+	const char *ns, *service, *server, *end, *backend, *method, *host, *path, *id;
 	int64_t ms, status;
+	int64_t waited_ms, response_ms; /* 0 in the lines of an earlier version */
 };
 
 /* --- parsing */
@@ -51,6 +53,19 @@ static bool take_number(char **rest, const char *key, int64_t *ret)
 	return word && int_parse(word, -1, INT32_MAX, ret) == 0;
 }
 
+/* A time is -1 if the request has not come that far. */
+static void take_times(char **rest, struct logged *ret)
+{
+	int64_t queue_ms = 0, connect_ms = 0;
+
+	if (!*rest || !str_starts(*rest, "queue_ms=") ||
+	    !take_number(rest, "queue_ms=", &queue_ms) ||
+	    !take_number(rest, "connect_ms=", &connect_ms) ||
+	    !take_number(rest, "response_ms=", &ret->response_ms))
+		return;
+	ret->waited_ms = MAX2(queue_ms, 0) + MAX2(connect_ms, 0);
+}
+
 /* The client's texts come last, so they cannot imitate another field. */
 static bool parse(char *line, struct logged *ret)
 {
@@ -65,8 +80,10 @@ static bool parse(char *line, struct logged *ret)
 	if (!ret->ns || !ret->service || !ret->server || !ret->end || !ret->backend ||
 	    !take_number(&line, "ms=", &ret->ms) || !take_number(&line, "status=", &ret->status))
 		return false;
+	take_times(&line, ret);
 	ret->method = take_word(&line, "method=");
 	ret->host = take_quoted(&line, "host=\"");
+	ret->id = take_quoted(&line, " id=\"");
 	ret->path = take_quoted(&line, " path=\"");
 	return name_valid(ret->service) && strlen(ret->end) == 2;
 }
@@ -97,6 +114,12 @@ static bool has_failed(const struct logged *logged)
 		return logged->ms >= ABANDONED_MS;
 	/* Either side may end an upgraded connection in any way. */
 	return logged->status != 101 && ends(logged, "[SsKDRI]?");
+}
+
+static bool is_slow(const struct logged *logged)
+{
+	return logged->response_ms >= 0 &&
+	       logged->waited_ms + logged->response_ms > TRAFFIC_SLOW_MS;
 }
 
 static const char *reason_of(const struct logged *logged)
@@ -137,16 +160,12 @@ static char *client_text(const char *text, size_t max)
 	return valid ? str_cut(valid, max) : xstrdup("-");
 }
 
-static void keep(struct traffic_record *record, const struct logged *logged, const char *reason,
-		 uint64_t at_usec)
+static struct failed_request request_of(const struct logged *logged, const char *reason,
+					uint64_t at_usec)
 {
-	struct failed_request *request;
+	const bool has_id = logged->id && *logged->id && !streq(logged->id, "-");
 
-	if (!record->failures)
-		record->failures = xcalloc(FAILURES_MAX, sizeof(*record->failures));
-	request = &record->failures[record->n_failures++ % FAILURES_MAX];
-	codec_clear(&failed_request_schema, request);
-	*request = (struct failed_request){
+	return (struct failed_request){
 		.at_usec = (int64_t)at_usec,
 		.service = xstrdup(logged->service),
 		.instance = has_instance(logged) ? xstrdup(logged->server) : NULL,
@@ -157,7 +176,34 @@ static void keep(struct traffic_record *record, const struct logged *logged, con
 		.duration_ms = MAX2(logged->ms, 0),
 		.end = xstrdup(logged->end),
 		.reason = xstrdup(reason),
+		.id = has_id ? client_text(logged->id, ID_MAX_BYTES) : NULL,
 	};
+}
+
+static void keep(struct traffic_record *record, const struct logged *logged, const char *reason,
+		 uint64_t at_usec)
+{
+	struct failed_request *request;
+
+	if (!record->failures)
+		record->failures = xcalloc(FAILURES_MAX, sizeof(*record->failures));
+	request = &record->failures[record->n_failures++ % FAILURES_MAX];
+	codec_clear(&failed_request_schema, request);
+	*request = request_of(logged, reason, at_usec);
+}
+
+static void keep_slow(struct traffic_record *record, const struct logged *logged, uint64_t at_usec)
+{
+	_cleanup_free_ char *waited = duration_human((uint64_t)logged->waited_ms * 1000);
+	_cleanup_free_ char *response = duration_human((uint64_t)logged->response_ms * 1000);
+	_cleanup_free_ char *reason = xasprintf(
+		"slow: %s to reach the instance, and %s until it responded", waited, response);
+	struct failed_request request = request_of(logged, reason, at_usec);
+
+	request.slow = true;
+	request.waited_ms = logged->waited_ms;
+	request.response_ms = logged->response_ms;
+	slow_keep(&record->slow, request);
 }
 
 static const char *owner_of(const struct table *table, const struct logged *logged)
@@ -216,7 +262,15 @@ void failures_take(const struct map *records, const struct table *table, char *l
 	const char *owner;
 
 	/* The new process logs the requests that an old one forwards. */
-	if (!record || streq(logged.backend, SUCCESSOR) || !has_failed(&logged))
+	if (!record || streq(logged.backend, SUCCESSOR))
+		return;
+	owner = is_slow(&logged) ? owner_of(table, &logged) : NULL;
+	if (owner)
+		history_add(records_open_history(record, owner, now_usec), now_usec,
+			    &(struct sample){ .slow = 1 });
+	if (owner && !has_failed(&logged))
+		keep_slow(record, &logged, at_usec);
+	if (!has_failed(&logged))
 		return;
 	if (streq(logged.backend, FRONTEND)) {
 		owner = unavailable_owner(table, &logged);
@@ -246,20 +300,38 @@ void failures_take(const struct map *records, const struct table *table, char *l
 	}
 }
 
+static void add_wanted(struct failed_requests *list, const struct failures_request *request,
+		       const struct failed_request *failed)
+{
+	if (failed->at_usec > request->after_usec &&
+	    (!request->service || streq(request->service, failed->service)))
+		codec_copy_into(&failed_request_schema, array_add(list->requests, list->n_requests),
+				failed);
+}
+
+static int by_time(const void *a, const void *b)
+{
+	const struct failed_request *first = a, *second = b;
+
+	return (first->at_usec > second->at_usec) - (first->at_usec < second->at_usec);
+}
+
 void failures_list(const struct traffic_record *record, const struct failures_request *request,
 		   struct failed_requests *list)
 {
-	const int64_t overwritten = MAX2(record->n_failures - FAILURES_MAX, 0);
+	const int64_t room = FAILURES_MAX - (request->slow ? (int64_t)record->slow.count : 0);
+	const int64_t overwritten = MAX2(record->n_failures - room, 0);
 
 	list->dropped = overwritten + MAX2(record->unlogged, 0);
 	if (overwritten)
 		list->since_usec = record->failures[overwritten % FAILURES_MAX].at_usec;
-	for (int64_t i = overwritten; i < record->n_failures; i++) {
-		const struct failed_request *failed = &record->failures[i % FAILURES_MAX];
-
-		if (failed->at_usec > request->after_usec &&
-		    (!request->service || streq(request->service, failed->service)))
-			codec_copy_into(&failed_request_schema,
-					array_add(list->requests, list->n_requests), failed);
-	}
+	for (int64_t i = overwritten; i < record->n_failures; i++)
+		add_wanted(list, request, &record->failures[i % FAILURES_MAX]);
+	if (!request->slow)
+		return;
+	list->slow_dropped = record->slow.dropped;
+	for (size_t i = 0; i < record->slow.count; i++)
+		add_wanted(list, request, &record->slow.items[i].request);
+	if (list->requests)
+		qsort(list->requests, list->n_requests, sizeof(*list->requests), by_time);
 }

@@ -37,8 +37,10 @@
 /* Seconds after which no request can still refer to a closed server or its backend. This exceeds
  * one connection attempt plus the delay before the next attempt. */
 #define CLOSED_S 10
-/* Marks an event stream in `show sess all`. HAProxy 2.6 has no free counter for that. */
-#define EVENT_STREAM_NICE "1"
+/* These mark a session in `show sess all`, because HAProxy 2.6 has no free counter: an event stream
+ * or a gRPC call whose response has begun, and any other gRPC call. */
+#define STREAM_NICE "1"
+#define GRPC_NICE "2"
 
 /* --- actual.c */
 
@@ -87,8 +89,8 @@ char *actual_older_command(const char *reply);
 int actual_read_older(struct actual *older, const char *reply);
 /* Like actual_older_command(), but the command describes the sessions of all processes. */
 char *actual_sessions_command(const char *reply);
-/* Counts the WebSockets and event streams of these instances in the reply to that command. Returns
- * -EBUSY if they also have another session. */
+/* Counts the WebSockets, event streams and gRPC streams of these instances in the reply to that
+ * command. Returns -EBUSY if they also have another session. */
 int64_t actual_count_streams(const char *reply, char *const *instances);
 /* Like actual_sessions_command(), for the TLS connections of the fallback. */
 char *actual_fallback_command(const char *reply);

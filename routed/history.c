@@ -72,6 +72,7 @@ void history_add(struct history *history, uint64_t at_usec, const struct sample 
 	sample->abandoned += counts->abandoned;
 	sample->interrupted += counts->interrupted;
 	sample->total_ms += counts->total_ms;
+	sample->slow += counts->slow;
 }
 
 /* Returns the sample that is `back` places before the current one, or NULL if it is empty. */
@@ -81,8 +82,8 @@ static const struct sample *sample_at(const struct history *history, uint64_t no
 	const uint64_t number = now_usec / SAMPLE_USEC - back;
 	const struct sample *sample = &history->samples[number % SAMPLES];
 
-	return sample->number == number &&
-			       (sample->requests || sample->errors || sample->interrupted)
+	return sample->number == number && (sample->requests || sample->errors ||
+					    sample->interrupted || sample->slow)
 		       ? sample
 		       : NULL;
 }
@@ -108,6 +109,7 @@ void history_steps(const struct history *history, uint64_t now_usec, int64_t his
 		step->abandoned += sample->abandoned;
 		step->interrupted += sample->interrupted;
 		step->total_ms += sample->total_ms;
+		step->slow += sample->slow;
 	}
 	if (history->failed_usec && history->failed_usec <= now_usec)
 		port->error_age_ms =

@@ -4,8 +4,11 @@
  * them. Lists have entries of their own, whose keys contain `@`, which no host name does. */
 #include "routed/table.h"
 
+#include <ctype.h>
+
 #include "lib/base/address.h"
 #include "lib/model/gateway/tls.h"
+#include "lib/model/manifest/path.h"
 
 #define LIST_ID_LENGTH 16
 #define NIBBLE_BITS 4
@@ -159,8 +162,10 @@ static void add_tls(struct table *table, struct table_route *route, const struct
 		strbuf_puts(flags, FLAG_UNAVAILABLE);
 }
 
-/* The form is `:FLAGS:TIMEOUT:SALT:LIST:TEXT~HSTS`, without the empty fields at the end. */
-static void apply(struct table *table, struct table_route *route, const struct offers *offers)
+/* The form is `:FLAGS:TIMEOUT:SALT:LIST:TEXT:GUARDS~HSTS`, without the empty fields at the end.
+ * `guards` is the id from add_guards(), or NULL. */
+static void apply(struct table *table, struct table_route *route, const struct offers *offers,
+		  const char *guards)
 {
 	const struct route_options *options = &route->options;
 	const char *salt = nullptr;
@@ -181,8 +186,8 @@ static void apply(struct table *table, struct table_route *route, const struct o
 		strbuf_puts(&out, FLAG_STRICT);
 	text = add_answer(route, &out);
 	encoded = text ? base64_text(text, strlen(text)) : NULL;
-	strbuf_printf(&out, ":%.0llu:%s:%s:%s", (unsigned long long)(options->timeout / 1000),
-		      salt ? salt : "", list ? list : "", encoded ? encoded : "");
+	strbuf_printf(&out, ":%.0llu:%s:%s:%s:%s", (unsigned long long)(options->timeout / 1000),
+		      salt ? salt : "", list ? list : "", encoded ? encoded : "", guards ?: "");
 	while (out.size && out.text[out.size - 1] == ':')
 		out.text[--out.size] = '\0';
 	if (options->hsts)
@@ -190,6 +195,38 @@ static void apply(struct table *table, struct table_route *route, const struct o
 	if (out.size)
 		route->encoded = strbuf_steal(&out);
 	strbuf_clear(&out);
+}
+
+/* Adds the options that replace the route's for other spellings of a protected path. Their keys are
+ * `ID@HOST/path/` in lower case, without the host if it is the route's. Returns that id, which the
+ * caller owns, or NULL. */
+static char *add_guards(struct table *table, const struct table_route *route,
+			const struct offers *offers)
+{
+	size_t count = 0;
+	_cleanup_free_ struct table_route *guards = guards_of(table, route, &count);
+	char *id = count ? hash_hex(route->key, strlen(route->key)) : NULL;
+
+	if (id)
+		id[LIST_ID_LENGTH] = '\0';
+	for (struct table_route *guard = guards; guard < guards + count; guard++) {
+		char *key = xasprintf("%s@%s%s/", id,
+				      streq(guard->host, route->host) ? "" : guard->host,
+				      streq(guard->path, "/") ? "" : guard->path);
+		_cleanup_free_ char *value = NULL;
+
+		for (char *letter = key; *letter; letter++)
+			*letter = (char)tolower((unsigned char)*letter);
+		guard->host = route->host;
+		guard->options.hsts = 0;
+		apply(table, guard, offers, NULL);
+		value = xasprintf("%d%s", route->strip ? route_path_segments(route->path) : 0,
+				  guard->encoded);
+		add_entry(table, key, value);
+		free(guard->encoded);
+		free(guard->lacks);
+	}
+	return id;
 }
 
 /* The fallback, a default route, and a wildcard that is passed through get only hosts that have no
@@ -254,7 +291,9 @@ void options_apply(struct table *table, const struct offers *offers)
 		struct table_route *route = &table->routes[i];
 
 		if (route->owner && route->kind == KIND_HTTP) {
-			apply(table, route, offers);
+			_cleanup_free_ char *guards = add_guards(table, route, offers);
+
+			apply(table, route, offers, guards);
 			fallback |= streq(route->host, ROUTE_DEFAULT_HOST);
 		} else if (route->owner && route->options.proxy_protocol) {
 			add_entry(table, xasprintf("%lld@proxy", (long long)route->listen), "1");

@@ -8,6 +8,7 @@ static void record_free(void *value)
 	for (size_t i = 0; record->failures && i < FAILURES_MAX; i++)
 		codec_clear(&failed_request_schema, &record->failures[i]);
 	free(record->failures);
+	slow_clear(&record->slow);
 	map_clear(&record->histories, free);
 	map_clear(&record->replicas, free);
 	free(record);

@@ -1,6 +1,7 @@
 /* Render (pure): generates haproxy.cfg and its map from a table. */
 #include "routed/haproxy.h"
 #include "lib/base/address.h"
+#include "lib/model/gateway/traffic.h"
 
 /* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2
@@ -224,8 +225,9 @@ static void render_tcp_log(struct strbuf *out, const char *owner)
 	render_log_format(out, owner, "ms=%Tt");
 }
 
-/* routed gets the lines of level `err`: those with 5xx, a retry or an early end. Without the access
- * log, HAProxy formats no other line. No rule selects them, because every request would pay for it.
+/* routed gets the lines of level `err`: those with 5xx, a retry, an early end or a slow response.
+ * Without the access log, HAProxy formats no line for a good response that has arrived whole; any
+ * other may still fail.
  *
  * The query is left out, because it often has secrets. After a reload, the new process logs the
  * requests that the old one forwards. */
@@ -234,8 +236,8 @@ static void render_http_log(struct strbuf *out, const struct render *render, boo
 	strbuf_printf(out, "\tlog unix@%s len %d format raw daemon err\n", render->log,
 		      LOG_LINE_BYTES);
 	render_log_format(out, LOG_OWNER,
-			  "backend=%b ms=%Ta status=%ST method=%HM "
-			  "host=\"%[capture.req.hdr(0),json(utf8s)]\" path=%{+Q,+E}HPO");
+			  "backend=%b ms=%Ta status=%ST queue_ms=%Tw connect_ms=%Tc response_ms=%Tr method=%HM "
+			  "host=\"%[capture.req.hdr(0),json(utf8s)]\" id=\"%[var(txn.id),bytes(0,64),json(utf8s)]\" path=%{+Q,+E}HPO");
 	strbuf_puts(out, "\toption dontlognull\n"
 			 "\toption log-separate-errors\n"
 			 "\tdeclare capture request len 260\n");
@@ -243,7 +245,8 @@ static void render_http_log(struct strbuf *out, const struct render *render, boo
 		strbuf_puts(out,
 			    ACCESS_LOG "\thttp-request set-log-level silent if { stopping }\n");
 	else
-		strbuf_puts(out, "\toption dontlog-normal\n");
+		strbuf_puts(out, "\thttp-response set-log-level silent if { internal.htx.has_eom } { status lt 500 }\n");
+	strbuf_printf(out, "\thttp-response set-log-level err if { date(0,ms),sub(txn.began) gt %d }\n", TRAFFIC_SLOW_MS);
 }
 
 /* An abstract socket has no permissions. Its name is therefore not predictable, and the frontend

@@ -13,7 +13,10 @@
 #define SALT "var(txn.options),field(4,:)"
 #define NETWORKS "var(txn.options),field(5,:)"
 #define TEXT "%[var(txn.options),field(6,:),b64dec]"
+#define GUARDS "var(txn.options),field(7,:)"
 #define HSTS "var(txn.to),field(2,|),field(2,~)"
+
+#define WHITE_SPACE "\\x09\\x0a\\x0b\\x0c\\x0d\\x20\\x85\\xa0\\xc2"
 
 #define IS_SET(field) "{ " field " -m len gt 0 }"
 #define IS_CHALLENGE "{ var(txn.challenge) -m found }"
@@ -105,8 +108,35 @@ static void require_password(struct strbuf *out, const struct render *render)
 	rule_if(out, wrong, ASK_PASSWORD);
 }
 
+/* Replaces the options if the path is another spelling of a protected one; see add_guards(). The
+ * last match counts. Some frameworks trim white space, and `$` in a pattern matches before a line
+ * end. */
+static void guard_spellings(struct strbuf *out, const struct render *render)
+{
+	static const char *const decodings[] = { "url_dec,url_dec", "url_dec" };
+	static const char *const hosts[] = { "concat(@)", "concat(@,txn.host)" };
+	static const char guarded[] = "{ var(req.guards) -m found }";
+
+	rule_if(out, IS_SET(GUARDS), "set-var(req.guards) " GUARDS);
+	for (size_t i = 0; i < ARRAY_SIZE(decodings); i++) {
+		strbuf_printf(out,
+			      RULE
+			      "set-var(req.spelling) path,%s,field(1,?\\#;\\\\),rtrim(" WHITE_SPACE
+			      "),lower if %s\n",
+			      decodings[i], guarded);
+		for (size_t j = 0; j < ARRAY_SIZE(hosts); j++)
+			strbuf_printf(
+				out,
+				RULE
+				"set-var(txn.options) "
+				"var(req.guards),%s,concat(,req.spelling,/),map_beg(%s) if %s\n",
+				hosts[j], render->map, guarded);
+	}
+}
+
 void rules_render_options(struct strbuf *out, const struct render *render)
 {
+	guard_spellings(out, render);
 	if (render->https)
 		require_tls(out, render);
 	rule_if(out, HAS(FLAG_PASSED),

@@ -265,14 +265,22 @@ static void add_scheme(struct strbuf *out, const struct render *render)
 	}
 }
 
+/* A client's own id stays, because some APIs must return it. */
+static void add_id(struct strbuf *out)
+{
+	rule(out, "add-header X-Request-Id %[uuid,set-var(txn.id)] if { date(0,ms),set-var(txn.began) -m found } !{ req.fhdr(x-request-id,1),set-var(txn.id) -m found }");
+}
+
 /* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy's
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
 	strbuf_puts(out,
-		    "\thttp-response set-nice " EVENT_STREAM_NICE " if !{ internal.htx.has_eom } "
-		    "{ res.fhdr(content-type) -i -m beg text/event-stream }\n");
+		    "\thttp-response set-nice " STREAM_NICE " if !{ internal.htx.has_eom } "
+		    "{ res.fhdr(content-type) -i -m beg text/event-stream application/grpc }\n");
+	rule(out, "set-nice " GRPC_NICE " if { fc_http_major ge 2 } { req.fhdr(content-type) -i -m beg application/grpc }");
 	rules_render_uploads(out);
+	add_id(out);
 	add_client(out, render);
 	add_scheme(out, render);
 	strbuf_printf(

@@ -282,6 +282,14 @@ void options_apply(struct table *table, const struct offers *offers);
 /* Whether a route keeps the host from the fallback. */
 bool options_know_host(const struct table *table, const char *host);
 
+/* --- guards.c */
+
+/* Returns a shallow copy of the route for each protected path that it may receive in another
+ * spelling, with the host, the path and the protection that apply; `ns` has the passwords. The
+ * caller frees the array. */
+struct table_route *guards_of(const struct table *table, const struct table_route *route,
+			      size_t *ret_count);
+
 /* --- hosts.c */
 
 /* Marks the routes that are alone or strict, gives each the TLS of its host (`secure` is the result

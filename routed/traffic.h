@@ -9,6 +9,7 @@
 #define SAMPLE_USEC (TRAFFIC_SAMPLE_MS * 1000ULL)
 #define SAMPLES (TRAFFIC_HISTORY_MS / TRAFFIC_SAMPLE_MS)
 #define FAILURES_MAX 500 /* for each namespace */
+#define SLOW_MAX 100	 /* likewise; an answer has at most FAILURES_MAX with these */
 /* A client that leaves sooner than this has not waited for the service. */
 #define ABANDONED_MS 900
 
@@ -16,7 +17,7 @@
 
 struct sample {
 	uint64_t number; /* its beginning, divided by SAMPLE_USEC */
-	int64_t requests, errors, abandoned, interrupted, total_ms;
+	int64_t requests, errors, abandoned, interrupted, total_ms, slow;
 };
 /* The share of requests whose clients usually leave, as those of long polls do. */
 struct usual_share {
@@ -48,6 +49,22 @@ void history_steps(const struct history *history, uint64_t now_usec, int64_t his
  * that holds on no gateway, it does not hold for their sum, and a check needs no history. */
 bool history_has_recent_errors(const struct history *history, uint64_t now_usec, int percent);
 
+/* --- slow.c */
+
+struct slow_request {
+	struct failed_request request;
+	uint64_t kind;
+	size_t alike; /* the kept requests of that kind, with this one */
+};
+struct slow_requests {
+	struct slow_request *items; /* oldest first */
+	size_t count;
+	int64_t dropped;
+};
+/* Takes ownership of the request's members, and keeps at most SLOW_MAX requests. */
+void slow_keep(struct slow_requests *slow, struct failed_request request);
+void slow_clear(struct slow_requests *slow);
+
 /* --- records.c: `records` maps each namespace that has had a route to its record */
 
 struct traffic_record {
@@ -57,6 +74,7 @@ struct traffic_record {
 	struct failed_request *failures; /* a ring of FAILURES_MAX, or NULL */
 	int64_t n_failures;		 /* including those that were overwritten */
 	int64_t unlogged; /* responses with 5xx in the counters, minus those in the log */
+	struct slow_requests slow;
 };
 /* Adds a record for each namespace of the table, and drops those of removed namespaces and the
  * expired histories. `view` is NULL while the table is the saved one. */
@@ -113,8 +131,8 @@ int counters_take(struct counters *counters, const char *reply, const struct tab
 
 /* --- failures.c */
 
-/* Records a line of HAProxy's log if it is about a failed request. `at_usec` is since the epoch.
- * The line is modified. */
+/* Records a line of HAProxy's log if it is about a failed or slow request. `at_usec` is since the
+ * epoch. The line is modified. */
 void failures_take(const struct map *records, const struct table *table, char *line,
 		   uint64_t at_usec, uint64_t now_usec);
 /* Adds the wanted requests to `list`, and advances its `since_usec` if some were overwritten. */

@@ -97,6 +97,10 @@ need-proxies:
 need-mcp-clients:
 	@tests/setup/npm tests/cluster/agents $(BUILD)/clients
 
+need-frameworks:
+	@$(PACKAGES_FOR) frameworks
+	@tests/setup/npm tests/cluster/spellings $(BUILD)/frameworks
+
 need-browser:
 	@$(PACKAGES_FOR) browser
 	@tests/setup/npm tests/cluster/ui $(BUILD)/browser

@@ -25,6 +25,7 @@ static const struct codec_field traffic_step_fields[] = {
 	COUNT(abandoned, "the client left after a long wait for a silent service"),
 	COUNT(total_ms, "estimated sum of the times until the response began"),
 	COUNT(interrupted, "like abandoned, but other requests were answered; not in errors"),
+	COUNT(slow, "the response began after more than a second"),
 	FIELD_END,
 };
 static const struct codec_schema traffic_step_schema = SCHEMA(traffic_step);
@@ -78,6 +79,8 @@ static const struct codec_field failures_request_fields[] = {
 	FIELD(struct failures_request, service, CODEC_NAME, .note = "absent: all"),
 	FIELD(struct failures_request, after_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "only requests with a later at_usec"),
+	FIELD(struct failures_request, slow, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "also the slow requests"),
 	FIELD_END,
 };
 const struct codec_schema failures_request_schema = SCHEMA(failures_request);
@@ -96,6 +99,13 @@ static const struct codec_field failed_request_fields[] = {
 	FIELD(struct failed_request, end, CODEC_STRING, .note = "HAProxy's termination state"),
 	FIELD(struct failed_request, reason, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "who ended the request, as text"),
+	FIELD(struct failed_request, id, CODEC_STRING, .note = "its header X-Request-Id"),
+	FIELD(struct failed_request, slow, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it has not failed, but its response began after more than a second"),
+	FIELD(struct failed_request, waited_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "of a slow one: until it was connected to an instance"),
+	FIELD(struct failed_request, response_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "of a slow one: from then until the response began"),
 	FIELD_END,
 };
 const struct codec_schema failed_request_schema = SCHEMA(failed_request);
@@ -107,6 +117,8 @@ static const struct codec_field failed_requests_fields[] = {
 	      .note = "when the namespace's record begins, since the epoch"),
 	FIELD(struct failed_requests, dropped, CODEC_INT,
 	      .note = "failed requests of the namespace that are not in the record"),
+	FIELD(struct failed_requests, slow_dropped, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "the same for slow requests"),
 	FIELD_END,
 };
 const struct codec_schema failed_requests_schema = SCHEMA(failed_requests);

@@ -1,4 +1,4 @@
-/* What a gateway has served: its counters, their recent history, and the requests that failed.
+/* What a gateway has served: its counters, their recent history, and the failed and slow requests.
  * routed keeps all of it in memory only. */
 #ifndef PLOYZ_MODEL_TRAFFIC_H
 #define PLOYZ_MODEL_TRAFFIC_H
@@ -10,6 +10,7 @@
 #define TRAFFIC_RECENT_MS 300000   /* for `recent_errors` of a route_view */
 #define TRAFFIC_SUSPECT_PERCENT 50 /* of its requests must fail before an instance is listed */
 #define TRAFFIC_UNRECORDED (-1)
+#define TRAFFIC_SLOW_MS 1000 /* until the response begins */
 
 struct traffic_request {    /* routed.traffic */
 	char **namespaces;  /* as for operator_list_matches() */
@@ -25,6 +26,7 @@ struct traffic_step {
 	int64_t abandoned;   /* the client left after a long wait for a silent service */
 	int64_t total_ms;    /* estimated sum of the times until the response began */
 	int64_t interrupted; /* like `abandoned`, but others were answered; not in `errors` */
+	int64_t slow;	     /* those whose response began after TRAFFIC_SLOW_MS */
 };
 /* An instance whose recent requests have mostly failed. Its steps begin with its first failure. */
 struct replica_traffic {
@@ -57,6 +59,7 @@ struct failures_request { /* routed.failures */
 	char *ns;
 	char *service;	    /* NULL: all */
 	int64_t after_usec; /* only requests with a later `at_usec` */
+	bool slow;	    /* also the slow requests */
 };
 struct failed_request {
 	int64_t at_usec; /* when it ended, since the epoch */
@@ -67,12 +70,17 @@ struct failed_request {
 	int64_t duration_ms;
 	char *end;    /* HAProxy's termination state, such as `sH` */
 	char *reason; /* who ended the request, as text */
+	char *id;     /* its header X-Request-Id, or NULL */
+	bool slow;    /* it has not failed, but took over TRAFFIC_SLOW_MS */
+	int64_t waited_ms,
+		response_ms; /* of a slow one: for an instance, and then for its response */
 };
 struct failed_requests {
 	struct failed_request *requests; /* oldest first */
 	size_t n_requests;
-	int64_t since_usec; /* when the namespace's record begins, since the epoch */
-	int64_t dropped;    /* failed requests of the namespace that are not in the record */
+	int64_t since_usec;   /* when the namespace's record begins, since the epoch */
+	int64_t dropped;      /* failed requests of the namespace that are not in the record */
+	int64_t slow_dropped; /* the same for the slow ones, if they were requested */
 };
 
 DEFINE_MODEL(traffic_request);

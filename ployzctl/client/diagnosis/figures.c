@@ -10,6 +10,8 @@ static const struct codec_field route_figures_fields[] = {
 	      .note = "the errors in which the client left before a response"),
 	FIELD(struct route_figures, response_ms, CODEC_INT,
 	      .note = "mean time until the response began; 0 without requests"),
+	FIELD(struct route_figures, slow, CODEC_INT,
+	      .note = "requests whose response began after more than a second"),
 	FIELD(struct route_figures, partial, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a gateway has not reported its requests"),
 	FIELD_END,
@@ -64,6 +66,7 @@ struct route_figures *figures_of(const struct answers *answers, const char *ns,
 		.requests = sum.requests,
 		.errors = sum.errors,
 		.abandoned = sum.abandoned,
+		.slow = MIN2(sum.slow, sum.requests),
 		.response_ms = sum.requests ? sum.total_ms / sum.requests : 0,
 	};
 

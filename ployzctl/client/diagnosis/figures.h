@@ -9,7 +9,7 @@
 struct route_figures {
 	int64_t period_ms;
 	int64_t requests, errors, abandoned;
-	int64_t response_ms;
+	int64_t response_ms, slow;
 	bool partial;
 };
 DEFINE_MODEL(route_figures);

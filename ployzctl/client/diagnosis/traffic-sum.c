@@ -58,6 +58,7 @@ static void add_steps(struct traffic_sum *sum, const struct port_traffic *port, 
 		sum->requests +=
 			errors + part(MAX2(step->requests - step->errors - step->interrupted, 0),
 				      from_ms, to_ms, step_ms);
+		sum->slow += part(step->slow, from_ms, to_ms, step_ms);
 		sum->total_ms += part(step->total_ms, from_ms, to_ms, step_ms);
 	}
 }

@@ -33,7 +33,7 @@ char **traffic_machines(const struct answers *answers, enum traffic_source sourc
 
 struct traffic_sum {
 	/* See struct traffic_step; here, `errors` and `abandoned` include `interrupted`. */
-	int64_t requests, errors, abandoned, total_ms;
+	int64_t requests, errors, abandoned, total_ms, slow;
 	/* The longest part of the period that a gateway has recorded. If it is 0, the figures are
 	 * unknown rather than zero. */
 	int64_t covered_ms;

@@ -50,6 +50,7 @@ static void take_answer(struct failures *failures, const struct machine_answer *
 	}
 	gateway->since_usec = record->since_usec;
 	gateway->dropped = record->dropped;
+	gateway->slow_dropped = record->slow_dropped;
 	for (size_t i = 0; i < record->n_requests; i++) {
 		*array_add(failures->items, failures->count) =
 			(struct failures_item){ gateway->machine, &record->requests[i] };
@@ -70,7 +71,9 @@ int failures_gather(struct ployzctl *ctl, const struct snapshot *snapshot, const
 		    const char *service, struct failures *failures)
 {
 	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
-	struct failures_request request = { .ns = (char *)ns, .service = (char *)service };
+	struct failures_request request = { .ns = (char *)ns,
+					    .service = (char *)service,
+					    .slow = true };
 	int r;
 
 	free(steal(failures->items));
@@ -97,9 +100,9 @@ char *failures_text(const struct failed_request *request)
 	_cleanup_free_ char *status =
 		request->status ? xasprintf("%lld", (long long)request->status) : xstrdup("---");
 
-	return xasprintf("%s %s %s%s (%s, %s): %s", status, request->method, request->host,
+	return xasprintf("%s %s %s%s (%s, %s%s%s): %s", status, request->method, request->host,
 			 request->path, request->instance ? request->instance : request->service,
-			 took, request->reason);
+			 took, request->id ? ", id " : "", request->id ?: "", request->reason);
 }
 
 json_t *failures_json(const struct failures_item *item)

@@ -1,4 +1,4 @@
-/* `ployzctl logs --gateway`: prints the recent failed requests of all gateways. */
+/* `ployzctl logs --gateway`: prints the recent failed and slow requests of all gateways. */
 #include "ployzctl/client/gateway/failures.h"
 #include "ployzctl/report/inspect/logs.h"
 
@@ -71,11 +71,20 @@ static void report_gateway(struct reading *reading, struct failures_gateway *gat
 		terminal_line(stderr,
 			      "ployzctl: the record of the gateway on machine %s begins at %s",
 			      gateway->machine, since);
-	if (gateway->dropped && !map_put(&reading->dropping, gateway->machine, gateway->machine))
+	if (!gateway->dropped && !gateway->slow_dropped)
+		return;
+	if (map_put(&reading->dropping, gateway->machine, gateway->machine))
+		return;
+	if (gateway->dropped)
 		terminal_line(stderr,
 			      "ployzctl: the gateway on machine %s has not kept %lld other failed "
 			      "requests of the namespace",
 			      gateway->machine, (long long)gateway->dropped);
+	if (gateway->slow_dropped)
+		terminal_line(stderr,
+			      "ployzctl: the gateway on machine %s has not kept %lld other slow "
+			      "requests of the namespace",
+			      gateway->machine, (long long)gateway->slow_dropped);
 }
 
 /* The record ends with routed, so an empty one must not pass for a time without failures. */
@@ -89,7 +98,8 @@ static void report_empty(const struct reading *reading)
 	for (size_t i = 0; i < reading->failures.n_gateways; i++)
 		since_usec = MAX2(since_usec, reading->failures.gateways[i].since_usec);
 	since = time_format((uint64_t)since_usec);
-	terminal_line(stderr, "ployzctl: the gateways have recorded no failed request since %s",
+	terminal_line(stderr,
+		      "ployzctl: the gateways have recorded no failed or slow request since %s",
 		      since);
 }
 

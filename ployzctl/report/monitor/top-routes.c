@@ -76,28 +76,32 @@ void top_routes_json(const struct top_routes *routes)
 	}
 }
 
+static char *share_text(int64_t count, int64_t requests)
+{
+	return xasprintf("%" PRId64 " (%.1f%%)", count, 100 * (double)count / (double)requests);
+}
+
 static void add_line(struct table *table, const struct top_route *item)
 {
 	const struct route_figures *figures = item->figures;
 	_cleanup_free_ char *service = xasprintf("%s/%s", item->ns, item->route->service);
-	_cleanup_free_ char *requests = NULL, *errors = NULL, *time = NULL;
+	_cleanup_free_ char *requests = NULL, *errors = NULL, *slow = NULL;
 
 	if (figures)
 		requests = xasprintf("%s%lld", figures->partial ? "at least " : "",
 				     (long long)figures->requests);
 	if (figures && figures->requests) {
-		errors = xasprintf("%lld (%.1f%%)", (long long)figures->errors,
-				   100 * (double)figures->errors / (double)figures->requests);
-		time = duration_human((uint64_t)figures->response_ms * 1000);
+		errors = share_text(figures->errors, figures->requests);
+		slow = share_text(figures->slow, figures->requests);
 	}
 	table_row(table, item->route->key, service, requests,
-		  figures_exist(item->route) ? errors : "not measured", time);
+		  figures_exist(item->route) ? errors : "not measured", slow);
 }
 
 size_t top_routes_print(const struct top_routes *routes, size_t limit)
 {
-	static const char *const headings[] = { "ROUTE",  "SERVICE",	   "REQUESTS/MIN",
-						"ERRORS", "RESPONSE TIME", NULL };
+	static const char *const headings[] = { "ROUTE",  "SERVICE",  "REQUESTS/MIN",
+						"ERRORS", "OVER 1 S", NULL };
 	size_t shown = MIN2(routes->count, limit);
 	_cleanup_(table_clear) struct table table = { 0 };
 

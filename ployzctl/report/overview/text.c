@@ -193,7 +193,7 @@ static void put_figures(struct page *page, const struct route_figures *figures)
 	put(page, ", %" PRId64 " failed", figures->errors);
 	if (figures->abandoned)
 		put(page, " (%" PRId64 " abandoned)", figures->abandoned);
-	put(page, ", mean response time %" PRId64 " ms", figures->response_ms);
+	put(page, ", %" PRId64 " over 1 s", figures->slow);
 }
 
 static void put_route(struct page *page, const void *item)

@@ -41,7 +41,7 @@ static int gather_usage(struct ployzctl *ctl, char *const *arguments, json_t **r
 	return 0;
 }
 
-/* Returns [age_ms, requests, errors, total_ms] for each recorded period, oldest first. The newest
+/* Returns [age_ms, requests, errors, slow] for each recorded period, oldest first. The newest
  * sample is still growing, and is left out. */
 static json_t *points_of(const struct answers *answers, const char *ns,
 			 const struct head_route *route)
@@ -57,7 +57,7 @@ static json_t *points_of(const struct answers *answers, const char *ns,
 					      json_pack("[I, I, I, I]", (json_int_t)age_ms,
 							(json_int_t)sum.requests,
 							(json_int_t)sum.errors,
-							(json_int_t)sum.total_ms));
+							(json_int_t)MIN2(sum.slow, sum.requests)));
 	}
 	return points;
 }

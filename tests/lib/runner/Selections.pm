@@ -75,6 +75,7 @@ my @ATTACKERS = (
 		unit/leased/claims.c',
 	operator => 'cluster/access/{hostile-operator,images-*,shared-*,output,removal,values,previews-*}.t
 		program/meshd/operator.t program/ployzctl/secret.t unit/libployz/guard.c',
+	visitor => 'cluster/spellings/spellings.t',
 	guest => 'program/meshd/hostile-guest*.t',
 	member => 'cluster/access/hostile-{member,reader*,quorum}.t cluster/mesh/containers-apart.t',
 );

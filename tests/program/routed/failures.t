@@ -23,6 +23,9 @@ while (my $client = $server->accept) {
 		select undef, undef, undef, 0.05 until -e "$work$1.go" or !-d $work;
 	}
 	select undef, undef, undef, 0.3 if $path =~ /slow/;
+	sleep 2 if $path =~ /late/;
+	print $client "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n" and sleep 2 and print $client 'x' and exit if $path eq '/download';
+	print $client "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n" and sleep 1 and exit if $path eq '/cut';
 	print $client "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx" if $path eq '/stream';
 	<$client> if $path =~ /hang|stream/;
 	exit if $path =~ /hang|stream|close/;
@@ -119,6 +122,22 @@ becomes 'a long wait for a hanging instance is an error' '[1,1,1]' sums hung
 becomes 'so is one for a replacement' '[1,1,1]' sums held
 is "$(last held)" 'null GET held.test/ null: the client left while it waited for an instance' '  which has no status'
 becomes 'a short wait and a stream are none' '[8,3,0]' sums shop
+
+# --- Slow requests.
+
+commit_site late ready
+visitors=
+for path in /200/late /200/slow /download /cut; do
+	curl -s -H 'Host: late.test' -H "X-Request-Id: id$path" "http://$gateway$path" >/dev/null &
+	visitors="$visitors $!"
+done
+# shellcheck disable=SC2086 # a list of pids
+wait $visitors
+becomes 'a late response is listed with its instance, times and id, and a long download is not' \
+	'[["/200/late","late.web.0.a",true,"id/200/late"]]' ask failures '{"namespace":"late","slow":true}' \
+	'[.requests[] | select(.slow) | [.path, .instance, .response_ms >= 2000, .id]]'
+is "$(failures late '[.requests[].path]')" '["/cut"]' '  it is no failure, unlike a response that is cut off'
+becomes '  and it is counted' '[4,1]' step late '[.requests, .slow]'
 
 # --- Reloads and restarts. The second request of the idle connection is forwarded by the old process.
 

@@ -8,5 +8,6 @@ module.exports = [
 	{ files: ['ployzctl/report/ui/page/*.js'], languageOptions: { globals: globals.browser } },
 	// These scripts also have functions that run in the browser.
 	{ files: ['tests/cluster/{ui,story}/*.mjs'], languageOptions: { globals: { ...globals.browser, ...globals.nodeBuiltin } } },
+	{ files: ['tests/cluster/spellings/*.mjs', 'tests/program/routed/*.mjs'], languageOptions: { globals: globals.nodeBuiltin } },
 	{ files: ['tests/setup/eslint/config.js'], languageOptions: { sourceType: 'commonjs' } },
 ];

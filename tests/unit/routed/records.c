@@ -254,6 +254,40 @@ static void test_ring(void)
 	is_int((long long)other->n_requests, 0, "and by service");
 }
 
+static void log_slow(int response_ms, const char *path, int number)
+{
+	_cleanup_free_ char *fields = xasprintf(
+		"i end=-- backend=p1 ms=%d status=200 queue_ms=0 connect_ms=1 response_ms=%d",
+		response_ms + 1, response_ms);
+	_cleanup_free_ char *texts = xasprintf("host=\"a\" id=\"x\" path=\"%s%d\"", path, number);
+
+	now_usec++;
+	log_request(fields, texts);
+}
+
+static void test_slow(void)
+{
+	_cleanup_(failed_requests_freep) struct failed_requests *list = NULL, *failed = NULL;
+
+	reset();
+	log_slow(999, "/fast", 0);
+	log_slow(1000, "/api/report/", 0);
+	log_slow(25000, "/export/", 0);
+	now_usec++;
+	log_request(FAILED, TEXTS);
+	for (int i = 0; i < 10 * SLOW_MAX; i++)
+		log_slow(25000 + i, "/api/poll/", i);
+	list = list_failures((struct failures_request){ .slow = true });
+	failed = list_failures((struct failures_request){ 0 });
+	is_int((long long)list->n_requests, SLOW_MAX + 1, "the slow requests are bounded");
+	is_int(list->slow_dropped, 9 * SLOW_MAX + 2, "  and the others counted");
+	is(list->requests[0].path, "/api/report/0",
+	   "long polls displace no request with another time");
+	is(list->requests[1].path, "/export/0", "  or another path");
+	is(list->requests[SLOW_MAX].path, "/api/poll/999", "  but older long polls");
+	is_int((long long)failed->n_requests, 1, "the failures stay, and can be listed alone");
+}
+
 int main(void)
 {
 	test_history();
@@ -262,6 +296,7 @@ int main(void)
 	test_leaving();
 	test_lines();
 	test_ring();
+	test_slow();
 	records_clear(&records);
 	counters_clear(&counters);
 	return tap_done();

@@ -137,15 +137,20 @@ function gaps(cluster, errors) {
 	return [...new Set(errors)].map(error => error && notice('warn', 'The plots are incomplete: ', cluster.named(error)));
 }
 
+/** @param {number} share */
+function percent(share) {
+	return `${(share * 100).toFixed(1)} %`;
+}
+
 /** @param {Point[]} points @param {number} pointMs @param {number} readMs When they were read, by the browser's clock. */
 function routePlots(points, pointMs, readMs) {
-	const samples = points.map(([ageMs, requests, errors, totalMs]) => ({ ms: readMs - ageMs, requests, errors, totalMs }));
+	const samples = points.map(([ageMs, requests, errors, slow]) => ({ ms: readMs - ageMs, requests, errors, slow }));
 	const busy = samples.filter(({ requests }) => requests), fromMs = samples[0]?.ms;
 
 	return [
 		plot('Requests', samples.map(({ ms, requests }) => ({ ms, value: requests * 1000 / pointMs })), rate => `${rate.toFixed(1)}/s`, 1),
-		plot('Errors', busy.map(({ ms, requests, errors }) => ({ ms, value: errors / requests })), share => `${(share * 100).toFixed(1)} %`, 0.1, fromMs),
-		plot('Response time', busy.map(({ ms, requests, totalMs }) => ({ ms, value: totalMs / requests })), duration, 10, fromMs),
+		plot('Errors', busy.map(({ ms, requests, errors }) => ({ ms, value: errors / requests })), percent, 0.1, fromMs),
+		plot('Slower than 1 s', busy.map(({ ms, requests, slow }) => ({ ms, value: slow / requests })), percent, 0.1, fromMs),
 	];
 }
 
