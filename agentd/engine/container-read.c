@@ -217,8 +217,11 @@ char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool
 	const char *cause = "";
 
 	/* Podman has no OOM event, and Podman 4 does not always show an OOM kill in an inspection.
-	 */
-	if (copy && oom)
+	 * cgroup v1 sends that event to all containers of the copies. */
+	if (copy && oom && exit_code != EXIT_KILLED)
+		cause = " ran while the kernel killed a process of a copy for lack of memory "
+			"(OOM), and";
+	else if (copy && oom)
 		cause = " was killed by the kernel for lack of memory (OOM), and";
 	else if (copy && exit_code == EXIT_KILLED)
 		cause = " was killed, probably by the kernel for lack of memory (OOM), and";

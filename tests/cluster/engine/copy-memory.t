@@ -118,7 +118,10 @@ like "$err" 'cannot rehearse namespace shop: .*kernel .*for lack of memory' '  a
 if [ "${TEST_ENGINE-}" != podman ]; then
 	release two 'sleep 6 | nc db 7000; false'
 	run ctl plan --rehearse -f "$work/shop.yaml"
-	like "$err" 'cannot rehearse namespace shop: the kernel has killed a process of service db' 'nor is one whose database is killed'
+	# cgroup v1 does not tell which container has lost a process.
+	victim='service db'
+	[ "${SMALL_MACHINE##*/}" = memory.max ] || victim='a copy'
+	like "$err" "cannot rehearse namespace shop: .*the kernel (has )?killed a process of $victim" 'nor is one whose database is killed'
 fi
 is_untouched
 done_testing
