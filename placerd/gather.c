@@ -76,13 +76,21 @@ static void warn_scheduled(struct plan *plan, const struct plan_input *input,
 		if (manifest_service(input->manifest, service))
 			continue;
 		for (struct map_item *j = NULL; (j = map_next(&s->stamps, j));) {
-			const struct schedule_record *schedule = ((struct stamp *)j->value)->schedule;
+			const struct schedule_record *schedule =
+				((struct stamp *)j->value)->schedule;
 
 			if (schedule_needs_service(schedule, plan->ns, service))
-				plan_add_warning(plan, warning_new(WARNING_SERVICE_SCHEDULED,
-					OBJECT_OF(service, schedule->name),
-					next_step_new("run `ployzctl schedule rm %s`, and add it again for another service if you still need it", schedule->name),
-					"schedule %s needs service %s, and will fail without it", schedule->name, service));
+				plan_add_warning(
+					plan,
+					warning_new(WARNING_SERVICE_SCHEDULED,
+						    OBJECT_OF(service, schedule->name),
+						    next_step_new("run `ployzctl schedule rm %s`, "
+								  "and add it again for another "
+								  "service if you still need it",
+								  schedule->name),
+						    "schedule %s needs service %s, and will fail "
+						    "without it",
+						    schedule->name, service));
 		}
 	}
 }

@@ -276,8 +276,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 			codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
 				    (void **)&stamp->offsite, NULL);
 		if (subject_match(SUBJECT_SCHEDULE, entry->subject, NULL, NULL))
-			codec_parse(&schedule_record_schema, entry->data, entry->size, CODEC_LENIENT,
-				    (void **)&stamp->schedule, NULL);
+			codec_parse(&schedule_record_schema, entry->data, entry->size,
+				    CODEC_LENIENT, (void **)&stamp->schedule, NULL);
 	}
 	stamp->delivered = true;
 	if (own) {

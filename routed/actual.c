@@ -299,8 +299,9 @@ static bool shows_stream(const char *line, bool is_grpc)
 	       (strstr(line, " status=101 ") || (is_grpc && strstr(line, " req.st=MSG_DATA ")));
 }
 
-/* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N req.st=STATE …`.
- * A gRPC call without a response is a stream only if its client has not finished sending. */
+/* Each session has the lines `server=NAME …`, `task=… nice=N …` and, for HTTP, `txn=… status=N
+ * req.st=STATE …`. A gRPC call without a response is a stream only if its client has not finished
+ * sending. */
 int64_t actual_count_streams(const char *reply, char *const *instances)
 {
 	_cleanup_free_ char *text = xstrdup(reply);

@@ -11,7 +11,8 @@
 
 /* The strings point into the line. */
 struct logged {
-	const char *ns, *service, *server, *end, *backend, *method, *host, *path, *id;
+	const char *ns, *service, *server, *end, *backend, *method, *host, *path;
+	const char *id, *client_id; /* they begin with `-` if the request has none */
 	int64_t ms, status;
 	int64_t waited_ms, response_ms; /* 0 in the lines of an earlier version */
 };
@@ -54,7 +55,7 @@ static bool take_number(char **rest, const char *key, int64_t *ret)
 }
 
 /* A time is -1 if the request has not come that far. */
-static void take_times(char **rest, struct logged *ret)
+static void take_details(char **rest, struct logged *ret)
 {
 	int64_t queue_ms = 0, connect_ms = 0;
 
@@ -64,6 +65,7 @@ static void take_times(char **rest, struct logged *ret)
 	    !take_number(rest, "response_ms=", &ret->response_ms))
 		return;
 	ret->waited_ms = MAX2(queue_ms, 0) + MAX2(connect_ms, 0);
+	ret->id = take_word(rest, "id=");
 }
 
 /* The client's texts come last, so they cannot imitate another field. */
@@ -80,10 +82,10 @@ static bool parse(char *line, struct logged *ret)
 	if (!ret->ns || !ret->service || !ret->server || !ret->end || !ret->backend ||
 	    !take_number(&line, "ms=", &ret->ms) || !take_number(&line, "status=", &ret->status))
 		return false;
-	take_times(&line, ret);
+	take_details(&line, ret);
 	ret->method = take_word(&line, "method=");
 	ret->host = take_quoted(&line, "host=\"");
-	ret->id = take_quoted(&line, " id=\"");
+	ret->client_id = take_quoted(&line, " client_id=\"");
 	ret->path = take_quoted(&line, " path=\"");
 	return name_valid(ret->service) && strlen(ret->end) == 2;
 }
@@ -163,7 +165,10 @@ static char *client_text(const char *text, size_t max)
 static struct failed_request request_of(const struct logged *logged, const char *reason,
 					uint64_t at_usec)
 {
-	const bool has_id = logged->id && *logged->id && !streq(logged->id, "-");
+	const char *id = logged->id && *logged->id != '-' ? logged->id : NULL;
+
+	if (logged->client_id && *logged->client_id && !streq(logged->client_id, "-"))
+		id = logged->client_id;
 
 	return (struct failed_request){
 		.at_usec = (int64_t)at_usec,
@@ -176,7 +181,7 @@ static struct failed_request request_of(const struct logged *logged, const char 
 		.duration_ms = MAX2(logged->ms, 0),
 		.end = xstrdup(logged->end),
 		.reason = xstrdup(reason),
-		.id = has_id ? client_text(logged->id, ID_MAX_BYTES) : NULL,
+		.id = id ? client_text(id, ID_MAX_BYTES) : NULL,
 	};
 }
 

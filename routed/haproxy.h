@@ -29,6 +29,8 @@
 #define HAS_PORT "port-"	 /* followed by a port for HTTP or HTTPS */
 /* The frontend for HTTP. The log has it as the backend of a request that it answers itself. */
 #define FRONTEND "gateway"
+/* The time in µs and the number of the request in its process. A UUID would cost twice as much. */
+#define REQUEST_ID "%[var(txn.began)]-%rt"
 #define LOG_LINE_BYTES 4096
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500

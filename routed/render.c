@@ -236,8 +236,10 @@ static void render_http_log(struct strbuf *out, const struct render *render, boo
 	strbuf_printf(out, "\tlog unix@%s len %d format raw daemon err\n", render->log,
 		      LOG_LINE_BYTES);
 	render_log_format(out, LOG_OWNER,
-			  "backend=%b ms=%Ta status=%ST queue_ms=%Tw connect_ms=%Tc response_ms=%Tr method=%HM "
-			  "host=\"%[capture.req.hdr(0),json(utf8s)]\" id=\"%[var(txn.id),bytes(0,64),json(utf8s)]\" path=%{+Q,+E}HPO");
+			  "backend=%b ms=%Ta status=%ST queue_ms=%Tw connect_ms=%Tc "
+			  "response_ms=%Tr id=" REQUEST_ID " method=%HM "
+			  "host=\"%[capture.req.hdr(0),json(utf8s)]\" "
+			  "client_id=\"%[var(txn.id),bytes(0,64),json(utf8s)]\" path=%{+Q,+E}HPO");
 	strbuf_puts(out, "\toption dontlognull\n"
 			 "\toption log-separate-errors\n"
 			 "\tdeclare capture request len 260\n");
@@ -245,8 +247,11 @@ static void render_http_log(struct strbuf *out, const struct render *render, boo
 		strbuf_puts(out,
 			    ACCESS_LOG "\thttp-request set-log-level silent if { stopping }\n");
 	else
-		strbuf_puts(out, "\thttp-response set-log-level silent if { internal.htx.has_eom } { status lt 500 }\n");
-	strbuf_printf(out, "\thttp-response set-log-level err if { date(0,ms),sub(txn.began) gt %d }\n", TRAFFIC_SLOW_MS);
+		strbuf_puts(out, "\thttp-response set-log-level silent if { internal.htx.has_eom } "
+				 "{ status lt 500 }\n");
+	strbuf_printf(out,
+		      "\thttp-response set-log-level err if { date(0,us),sub(txn.began) gt %d }\n",
+		      TRAFFIC_SLOW_MS * 1000);
 }
 
 /* An abstract socket has no permissions. Its name is therefore not predictable, and the frontend

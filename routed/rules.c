@@ -268,28 +268,40 @@ static void add_scheme(struct strbuf *out, const struct render *render)
 /* A client's own id stays, because some APIs must return it. */
 static void add_id(struct strbuf *out)
 {
-	rule(out, "add-header X-Request-Id %[uuid,set-var(txn.id)] if { date(0,ms),set-var(txn.began) -m found } !{ req.fhdr(x-request-id,1),set-var(txn.id) -m found }");
+	rule(out, "add-header X-Request-Id " REQUEST_ID
+		  " if { date(0,us),set-var(txn.began) -m found } !{ "
+		  "req.fhdr(x-request-id,1),set-var(txn.id) -m found }");
+}
+
+/* These rules follow one that ends the usual request with HTTP/1.1. */
+static void check_http2(struct strbuf *out)
+{
+	rule(out,
+	     "set-nice " GRPC_NICE
+	     " if { fc_http_major ge 2 } { req.fhdr(content-type) -i -m beg application/grpc }");
+	rules_render_uploads(out);
 }
 
 /* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy's
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
+	_cleanup_free_ char *usual =
+		xasprintf("{ fe_conn(" FRONTEND ") le %lld } !{ var(txn.timeout) -m found }",
+			  (long long)render->connections / STREAMS_MAX);
+
 	strbuf_puts(out,
 		    "\thttp-response set-nice " STREAM_NICE " if !{ internal.htx.has_eom } "
 		    "{ res.fhdr(content-type) -i -m beg text/event-stream application/grpc }\n");
-	rule(out, "set-nice " GRPC_NICE " if { fc_http_major ge 2 } { req.fhdr(content-type) -i -m beg application/grpc }");
-	rules_render_uploads(out);
 	add_id(out);
 	add_client(out, render);
 	add_scheme(out, render);
-	strbuf_printf(
-		out,
-		"\thttp-request add-header X-Forwarded-Host %%[" HOST "]%s\n"
-		"\thttp-request allow if { fe_conn(" FRONTEND ") le %lld } !{ var(txn.timeout) -m "
-		"found }\n",
-		render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }" : "",
-		(long long)render->connections / STREAMS_MAX);
+	strbuf_printf(out, "\thttp-request add-header X-Forwarded-Host %%[" HOST "]%s\n",
+		      render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }"
+					    : "");
+	strbuf_printf(out, "\thttp-request allow if { fc_http_major 1 } %s\n", usual);
+	check_http2(out);
+	strbuf_printf(out, "\thttp-request allow if %s\n", usual);
 	rule(out, "set-timeout server var(txn.timeout) if { var(txn.timeout) -m found }");
 	rule(out, "track-sc0 var(txn.to),field(3,|),field(1,/) table namespaces");
 	strbuf_printf(out,

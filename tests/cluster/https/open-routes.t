@@ -46,7 +46,7 @@ case_result 'a route below a protected one is refused until it is declared open'
 get shop.test /slow/1500 >/dev/null
 within 30 counts_slow || wrong "top does not count it: $(ctl --json top shop --once)"
 succeeds logs --gateway shop
-said '200 GET shop.test/slow/1500 \(shop\.web\.0\.[^,]*, 1\.[5-9] s, id [0-9a-f-]{36}\): slow: .* until it responded'
+said '200 GET shop.test/slow/1500 \(shop\.web\.0\.[^,]*, 1\.[5-9] s, id [0-9]{16}-[0-9]+\): slow: .* until it responded'
 case_result 'a slow request is counted and listed' "$work/out"
 
 manifest web 'path: /slow'

@@ -55,7 +55,7 @@ like "$(curl -s -u ann:sesame --connect-to "::$gateway" http://shop.test/aDMIN/x
 serve "$(route shop.test /),$(route shop.test /api "$STAFF")"
 is "$(statuses shop.test/admin shop.test/API)" '200 401' 'the spellings follow a deploy'
 
-ids=$(for _ in 1 2; do get shop.test /; done | sed -n 's/^x-request-id: \([0-9a-f-]\{36\}\).$/\1/p' | sort -u | wc -l)
+ids=$(for _ in 1 2; do get shop.test /; done | sed -n 's/^x-request-id: \([0-9]\{16\}-[0-9]*\).$/\1/p' | sort -u | wc -l)
 is "$ids" 2 'each request gets its own id'
 is "$(curl -s -H 'X-Request-Id: mine' --connect-to "::$gateway" http://shop.test/ | grep -i request-id | tr -d '\r')" \
 	'x-request-id: mine' "a client's id stays"

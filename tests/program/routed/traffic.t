@@ -40,7 +40,7 @@ routed_start
 within 30 grep -q 'log stdout' "$run_dir/haproxy.cfg"
 ok 'a restart of routed turns it on' within 30 is_applied
 get shop.test '/sub/?token=secret' >/dev/null
-ok 'a request is logged without its query' logged '.* status=200 .* method=GET host="shop.test" id="[0-9a-f-]{36}" path="/sub/"$'
+ok 'a request is logged without its query' logged '.* status=200 .* id=[0-9]{16}-[0-9]+ method=GET host="shop.test" client_id="-" path="/sub/"$'
 get shop.test '/a"b' >/dev/null
 ok 'a quote is escaped' logged '.* status=404 .* path="/a(\\"|#22)b"$'
 curl -s "http://127.0.0.1:$tcp_port/" >/dev/null

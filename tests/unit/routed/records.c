@@ -256,10 +256,11 @@ static void test_ring(void)
 
 static void log_slow(int response_ms, const char *path, int number)
 {
-	_cleanup_free_ char *fields = xasprintf(
-		"i end=-- backend=p1 ms=%d status=200 queue_ms=0 connect_ms=1 response_ms=%d",
-		response_ms + 1, response_ms);
-	_cleanup_free_ char *texts = xasprintf("host=\"a\" id=\"x\" path=\"%s%d\"", path, number);
+	_cleanup_free_ char *fields = xasprintf("i end=-- backend=p1 ms=%d status=200 queue_ms=0 "
+						"connect_ms=1 response_ms=%d id=1-2",
+						response_ms + 1, response_ms);
+	_cleanup_free_ char *texts =
+		xasprintf("host=\"a\" client_id=\"-\" path=\"%s%d\"", path, number);
 
 	now_usec++;
 	log_request(fields, texts);
@@ -283,7 +284,8 @@ static void test_slow(void)
 	is_int(list->slow_dropped, 9 * SLOW_MAX + 2, "  and the others counted");
 	is(list->requests[0].path, "/api/report/0",
 	   "long polls displace no request with another time");
-	is(list->requests[1].path, "/export/0", "  or another path");
+	is(list->requests[0].id, "1-2", "  which has its id");
+	is(list->requests[1].path, "/export/0", "nor one with another path");
 	is(list->requests[SLOW_MAX].path, "/api/poll/999", "  but older long polls");
 	is_int((long long)failed->n_requests, 1, "the failures stay, and can be listed alone");
 }
