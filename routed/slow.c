@@ -11,7 +11,7 @@ static uint64_t kind_of(const struct failed_request *request)
 	const size_t segment = 1 + strcspn(request->path + 1, "/");
 	_cleanup_free_ char *text =
 		xasprintf("%s %.*s %u", request->service, (int)segment, request->path,
-			  __builtin_stdc_bit_width((uint64_t)request->response_ms));
+			  (unsigned)__builtin_clzll((uint64_t)request->response_ms | 1));
 	_cleanup_free_ char *hash = hash_hex(text, strlen(text));
 
 	hash[2 * sizeof(uint64_t)] = '\0';

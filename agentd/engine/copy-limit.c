@@ -10,7 +10,7 @@ constexpr int64_t RESERVE_MAX_BYTES = 1LL << 30;
 constexpr int64_t LIMIT_MIN_BYTES = 16LL << 20; /* an engine cannot start a container with less */
 constexpr int64_t FIGURE_MAX = INT64_MAX / 4096;
 
-/* Returns -1 for `max`, and for the number with which cgroup v1 says the same. */
+/* Returns -1 for `max`, and for the number with which cgroup v1 states the same. */
 static int64_t number_of(const char *text)
 {
 	char *end = nullptr;

@@ -5,6 +5,7 @@
 #include "ployzctl/app/project/project.h"
 #include "ployzctl/app/project/watch.h"
 #include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/client/deploy/mistakes.h"
 
 struct project_options {
 	struct compose_options files;

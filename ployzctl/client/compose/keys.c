@@ -362,8 +362,8 @@ static const struct key project_keys[] = {
 	INNER("configs", NAMED, content_keys),
 	INNER("include", OBJECTS, include_keys),
 	REFUSE("jobs", "move a scheduled job to `services`, with `" COMPOSE_OWN
-		       ": {schedule: CRON}` in place of its `triggers`; start any other with "
-		       "`ployzctl run`"),
+		       ": {schedule: CRON}` in place of its `triggers`; start any other like "
+		       "`ployzctl run shop/web -- COMMAND`"),
 	REFUSE("models", "run the model as a service"),
 	READ("name", TEXT),
 	INNER("networks", NAMED, network_keys),

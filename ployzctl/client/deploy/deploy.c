@@ -7,6 +7,7 @@
 #include "lib/model/namespace/approval.h"
 #include "ployzctl/client/deploy/brief.h"
 #include "ployzctl/client/deploy/isolation.h"
+#include "ployzctl/client/deploy/mistakes.h"
 
 static void print_warnings(const struct plan *plan)
 {

@@ -2,7 +2,7 @@
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/copy-ranking.h"
 #include "lib/model/rules/mounts.h"
-#include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/client/deploy/mistakes.h"
 
 /* --- deploys */
 

@@ -36,7 +36,7 @@ static void print_output(const char *service, const struct replica_check *check)
 		terminal_line(stderr, "  test of %s | %s", service, lines[i]);
 }
 
-/* A test without a result says nothing about the code, and neither does one that was killed. */
+/* A test without a result shows nothing about the code, and neither does one that was killed. */
 static void judge_test(const char *service, const struct replica_check *check, const char *when,
 		       struct rehearsal_code *result)
 {

@@ -204,10 +204,12 @@ enum rehearsal_result rehearsal_judge_times(const struct rehearsal *report)
 
 	if (report->wait.took_ms > REHEARSAL_WAIT_MAX_MS)
 		return REHEARSAL_BLOCKS_SITE;
-	/* The migration may have been broken off, and then its time says nothing. */
+	/* The migration may have been broken off, and then its time means nothing. */
 	if (report->new_code.state == CODE_UNTESTED)
 		return REHEARSAL_PASSED;
-	if (longest && longest->took_ms > MAX2(REHEARSAL_WAIT_MAX_MS, report->tested_ms))
+	if (!longest)
+		return REHEARSAL_PASSED;
+	if (longest->took_ms > MAX2(REHEARSAL_WAIT_MAX_MS, report->tested_ms))
 		return REHEARSAL_SLOW_MIGRATION;
 	for (size_t i = 0; i < report->n_migrations; i++) {
 		const struct rehearsal_migration *migration = &report->migrations[i];

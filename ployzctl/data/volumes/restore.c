@@ -1,6 +1,7 @@
 /* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
  * say what will be lost, and deploy with their data. */
 #include "lib/model/rules/copy-ranking.h"
+#include "ployzctl/client/deploy/mistakes.h"
 #include "ployzctl/data/volumes/renewal.h"
 #include "ployzctl/data/volumes/snapshot-choice.h"
 #include "ployzctl/data/volumes/volumes.h"

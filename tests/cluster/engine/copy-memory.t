@@ -14,7 +14,7 @@ small_machine "$0" || skip_all 'the engine cannot limit memory here'
 if [ "${TEST_ENGINE-}" = podman ]; then podman_start "$0"; fi
 cluster_with_images
 
-# release NAME [MIGRATION]: db holds as many megabytes as its volume says. dd keeps its buffer while the pipe is full.
+# release NAME [MIGRATION]: db holds as many megabytes as its volume specifies. dd keeps its buffer while the pipe is full.
 # A connection to db starts a process that takes too much.
 release() {
 	cat >"$work/shop.yaml" <<END

@@ -16,7 +16,7 @@ if (role === 'serve') {
 		console.log(headers[':path']);
 	});
 } else {
-	const stream = connect(`http://${address}`).request({ ...GRPC, ':method': 'POST', ':authority': 'rpc.test', ':path': argument, te: 'trailers' });
+	const stream = connect(`http://${address}`).request({ ...GRPC, ':method': 'POST', ':authority': 'rpc.test', ':path': argument });
 
 	stream.write(MESSAGE);
 	if (argument !== '/upload') stream.end();

@@ -2,7 +2,7 @@
 #include "ployzctl/client/diagnosis/traffic.h"
 #include "tests/tap.h"
 
-static struct traffic_step steps[] = { { 0, 10, 3, 0, 100, 0 }, { 20000, 6, 0, 0, 60, 0 } };
+static struct traffic_step steps[] = { { 0, 10, 3, 0, 100, 0, 0 }, { 20000, 6, 0, 0, 60, 0, 0 } };
 #define PORT(ns_, port_)            \
 	{ .ns = (char *)(ns_),      \
 	  .service = (char *)"web", \
