@@ -14,10 +14,37 @@ static bool may_receive(const struct table_route *route, const struct table_rout
 	       streq(route->ns, other->ns) && route_path_covers(route->path, other->path);
 }
 
+static bool is_guarded(const struct table_route *route, const struct table_route *other)
+{
+	return other->owner && route_is_protected(&other->options) && may_receive(route, other);
+}
+
+static bool is_same_service(const struct table_route *route, const struct table_route *other)
+{
+	return streq(route->ns, other->ns) && streq(route->service, other->service);
+}
+
+/* Returns the route whose protection the service of `route` has at the path of `other`. */
+static const struct table_route *own_route_at(const struct table *table,
+					      const struct table_route *route,
+					      const struct table_route *other)
+{
+	const struct table_route *best = route;
+
+	for (const struct table_route *own = table->routes; own < table->routes + table->n_routes;
+	     own++)
+		if (is_guarded(route, own) && is_same_service(route, own) &&
+		    (streq(own->host, route->host) || streq(own->host, other->host)) &&
+		    route_path_covers(own->path, other->path) &&
+		    strlen(own->path) >= strlen(best->path))
+			best = own;
+	return best;
+}
+
 /* Another service keeps what protects it, because the other route's password must not open it. */
 static struct table_route guard_of(const struct table_route *route, const struct table_route *other)
 {
-	const bool is_same = streq(route->ns, other->ns) && streq(route->service, other->service);
+	const bool is_same = is_same_service(route, other);
 	struct table_route guard = *route;
 
 	if (other->options.auth && (is_same || !route->options.auth)) {
@@ -40,10 +67,13 @@ struct table_route *guards_of(const struct table *table, const struct table_rout
 	*ret_count = 0;
 	for (size_t i = 0; route->strict && i < table->n_routes; i++) {
 		const struct table_route *other = &table->routes[i];
+		struct table_route own = *route;
 
-		if (other->owner && route_is_protected(&other->options) &&
-		    may_receive(route, other))
-			*array_add(guards, *ret_count) = guard_of(route, other);
+		if (!is_guarded(route, other))
+			continue;
+		if (!is_same_service(route, other))
+			own = guard_of(route, own_route_at(table, route, other));
+		*array_add(guards, *ret_count) = guard_of(&own, other);
 	}
 	return guards;
 }

@@ -109,8 +109,8 @@ static void require_password(struct strbuf *out, const struct render *render)
 }
 
 /* Replaces the options if the path is another spelling of a protected one; see add_guards(). The
- * last match counts. Some frameworks trim white space, and `$` in a pattern matches before a line
- * end. */
+ * last match counts, which is that after one decoding, as in most services. White space is trimmed,
+ * because some frameworks do that, and `$` in their patterns matches before a line end. */
 static void guard_spellings(struct strbuf *out, const struct render *render)
 {
 	static const char *const decodings[] = { "url_dec,url_dec", "url_dec" };

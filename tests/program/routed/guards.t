@@ -55,6 +55,13 @@ like "$(curl -s -u ann:sesame --connect-to "::$gateway" http://shop.test/aDMIN/x
 serve "$(route shop.test /),$(route shop.test /api "$STAFF")"
 is "$(statuses shop.test/admin shop.test/API)" '200 401' 'the spellings follow a deploy'
 
+claim shop shop.test/api/hooks
+commit shop "$(head_json shop "$intent" "$(route shop.test /),$(route shop.test /api "$STAFF"),
+	$(route shop.test /api/hooks '"allow":["127.0.0.0/8"]' | jq -c '.service = "hooks"')" "$(slot_json 0 shop.web.0.a 127.0.0.1)" |
+	jq -c '.services += [.services[0] | .name = "hooks" | .slots = []]')"
+within 30 is_applied || bail "$(tail "$work/routed.log")"
+is "$(statuses shop.test/api/hooks shop.test/API/hooks)" '503 401' "another service's route below a protected path does not open it"
+
 ids=$(for _ in 1 2; do get shop.test /; done | sed -n 's/^x-request-id: \([0-9]\{16\}-[0-9]*\).$/\1/p' | sort -u | wc -l)
 is "$ids" 2 'each request gets its own id'
 is "$(curl -s -H 'X-Request-Id: mine' --connect-to "::$gateway" http://shop.test/ | grep -i request-id | tr -d '\r')" \
