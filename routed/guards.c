@@ -59,6 +59,15 @@ static struct table_route guard_of(const struct table_route *route, const struct
 	return guard;
 }
 
+/* Such a route passes `/v1/admin` to the same service as `/admin`. */
+static bool is_stripped_to(const struct table_route *route, const struct table_route *other)
+{
+	return route->strip && !other->strip && !streq(route->path, "/") &&
+	       !streq(other->path, "/") && other->owner && route_is_protected(&other->options) &&
+	       streq(route->host, other->host) && is_same_service(route, other) &&
+	       streq(route->port, other->port);
+}
+
 struct table_route *guards_of(const struct table *table, const struct table_route *route,
 			      size_t *ret_count)
 {
@@ -69,11 +78,19 @@ struct table_route *guards_of(const struct table *table, const struct table_rout
 		const struct table_route *other = &table->routes[i];
 		struct table_route own = *route;
 
+		if (is_stripped_to(route, other)) {
+			struct table_route *guard = array_add(guards, *ret_count);
+
+			*guard = guard_of(route, other);
+			guard->path = xasprintf("%s%s", route->path, other->path);
+		}
 		if (!is_guarded(route, other))
 			continue;
 		if (!is_same_service(route, other))
 			own = guard_of(route, own_route_at(table, route, other));
-		*array_add(guards, *ret_count) = guard_of(&own, other);
+		own = guard_of(&own, other);
+		own.path = xstrdup(own.path);
+		*array_add(guards, *ret_count) = own;
 	}
 	return guards;
 }

@@ -223,6 +223,7 @@ static char *add_guards(struct table *table, const struct table_route *route,
 		value = xasprintf("%d%s", route->strip ? route_path_segments(route->path) : 0,
 				  guard->encoded);
 		add_entry(table, key, value);
+		free(guard->path);
 		free(guard->encoded);
 		free(guard->lacks);
 	}

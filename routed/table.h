@@ -286,7 +286,7 @@ bool options_know_host(const struct table *table, const char *host);
 
 /* Returns a shallow copy of the route for each protected path that it may receive in another
  * spelling, with the host, the path and the protection that apply; `ns` has the passwords. The
- * caller frees the array. */
+ * caller frees the array and each `path`. */
 struct table_route *guards_of(const struct table *table, const struct table_route *route,
 			      size_t *ret_count);
 

@@ -49,6 +49,7 @@ is "$(statuses shop.test/Admin shop.test/admin shop.test/ADMIN/x shop.test/%2541
 is "$(statuses shop.test/administrator shop.test/x/admin shop.test/100%25)" '200 200 200' 'other paths do not'
 is "$(statuses shop.test/Admin/public shop.test/admin/public shop.test/Admin/PUBLIC)" '200 401 401' 'an open route has only its own spelling'
 is "$(statuses shop.test/api/Stats shop.test/API/stats shop.test/api/x)" '403 403 200' 'allow holds for each spelling'
+is "$(statuses shop.test/api/Admin shop.test/api/admin/x)" '401 401' 'a route with strip does not lead to the path without it'
 is "$(statuses shop.test/Lost)" 503 'missing passwords close each spelling'
 is "$(statuses a.sites.test/Admin a.sites.test/x b.sites.test/Admin)" '401 200 200' 'a wildcard protects the path of only that host'
 like "$(curl -s -u ann:sesame --connect-to "::$gateway" http://shop.test/aDMIN/x)" '^GET /aDMIN/x ' 'the service receives the path as it was sent'

@@ -82,6 +82,8 @@ static void check(const struct row *row)
 				 guards->options.auth ? guards->options.auth->secret : "-",
 				 guards->options.allow ? *guards->options.allow : "-");
 	is(text, row->expected, row->name);
+	for (size_t i = 0; i < count; i++)
+		free(guards[i].path);
 }
 
 int main(void)
