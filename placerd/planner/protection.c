@@ -78,8 +78,7 @@ void protection_warn_open(struct planning *planning)
 		const struct head_route *route = &wanted->routes[i];
 		const struct head_route *above = open_route_below(&after, wanted, route);
 		const struct head_route *was = above && head ? head_route(head, route->key) : NULL;
-		const bool was_open =
-			was && (was->options.open || open_route_below(&before, head, was));
+		const bool was_open = was && open_route_below(&before, head, was);
 
 		if (above)
 			plan_warn(planning,

@@ -26,7 +26,7 @@ manifest() { # manifest SERVICE [ROUTE]
 }
 
 counts_slow() {
-	[ "$(ctl --json top shop --once | jq -s 'map(select(.kind == "route").slow) | max')" = 1 ]
+	[ "$(ctl --json top shop --routes | jq -s 'map(select(.kind == "route").slow) | max')" = 1 ]
 }
 
 cluster_with_images
@@ -44,16 +44,23 @@ succeeds doctor
 case_result 'a route below a protected one is refused until it is declared open' "$work/out"
 
 get shop.test /slow/1500 >/dev/null
-within 30 counts_slow || wrong "top does not count it: $(ctl --json top shop --once)"
+within 30 counts_slow || wrong "top does not count it: $(ctl --json top shop --routes)"
 succeeds logs --gateway shop
 said '200 GET shop.test/slow/1500 \(shop\.web\.0\.[^,]*, 1\.[5-9] s, id [0-9]{16}-[0-9]+\): slow: .* until it responded'
 case_result 'a slow request is counted and listed' "$work/out"
 
 manifest web 'path: /slow'
-succeeds deploy -f "$work/shop.yaml"
+exits_with 6 deploy -f "$work/shop.yaml"
+web_manifest blog 1 blog | sed 's,hosts: \[blog.test\],hosts: [news.test]\, path: /blog,' >"$work/blog.yaml"
+{ web_manifest news 1 news && echo 'grants: {news.test: [blog]}'; } >"$work/news.yaml"
+succeeds deploy -f "$work/news.yaml"
+succeeds deploy -f "$work/blog.yaml"
+sed -i 's,hosts: \[news.test\],&\, allow: [192.0.2.0/24],' "$work/news.yaml"
+succeeds deploy -f "$work/news.yaml"
 reports route-open || wrong "doctor does not report the route: $(ctl doctor)"
-succeeds restart shop --yes
-succeeds rollback shop --to 2 --yes
+succeeds deploy -f "$work/blog.yaml"
+sed -i 's,path: /blog,&\, open: true,' "$work/blog.yaml"
+succeeds deploy -f "$work/blog.yaml"
 succeeds doctor
 case_result 'a route that was open stays so, and is a problem until it is declared' "$work/out"
 
