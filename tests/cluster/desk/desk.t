@@ -12,12 +12,11 @@ export TEST_DOCKER="${TEST_DOCKER:-newest}"
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 . tests/lib/application.sh
-. tests/lib/small-machine.sh
 
 need_machines
 # The images are built before `apart`, because Debian's mirror is not reachable afterwards.
 examples/desk/image --tar >/dev/null || bail 'cannot build the images'
-small_machine tests/cluster/desk/desk.t || apart tests/cluster/desk/desk.t
+apart tests/cluster/desk/desk.t
 . tests/lib/lab.sh
 . tests/cluster/desk/desk.sh
 

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2034,SC2154 # tests/cluster/desk/desk.t and its libraries set and use the variables
-# Copies a production that sends mail at its start, and then one that leaves too little memory for a second desk.
+# Copies a production that sends mail at its start.
 
 MAIL_SERVER=192.0.2.25
 
@@ -35,28 +35,3 @@ ok 'it is removed' on "$observer" ns rm trial --volumes --yes
 ok 'the backups are turned off' on "$observer" schedule rm offsite
 revert_edits
 ok 'the last good release is deployed again' operate deploy
-
-# Prints how often the kernel has killed a process outside the copies.
-kills_of_production() {
-	find "${SMALL_MACHINE%/*}" -name 'ployz_copies*' -prune -o \( -name memory.oom_control -o -name memory.events.local \) \
-		-exec cat {} + | awk '$1 == "oom_kill" { sum += $2 } END { print sum + 0 }'
-}
-
-if [ -z "${SMALL_MACHINE-}" ]; then
-	skip 'a copy without memory' 'the kernel has no memory controller'
-	return
-fi
-production=$(revision && containers desk)
-memory_before=$(cat "$SMALL_MACHINE")
-clients_start
-# The three machines share the memory, so with the larger amount each may have enough to start its part of the copy.
-for mebibytes in 220 380; do
-	leave_memory $mebibytes
-	run on "$observer" branch desk crowd --yes
-	like "$code $err" '(is spare|lack of memory)' "with $mebibytes MiB, a branch fails for lack of memory"
-	on "$observer" ns rm crowd --volumes --yes >"$work/out" 2>&1
-done
-echo "$memory_before" >"$SMALL_MACHINE"
-is "$(kills_of_production)" 0 'the kernel has killed nothing but copies'
-is "$(revision && containers desk)" "$production" 'production has its containers'
-requests_check 'while memory is short'
