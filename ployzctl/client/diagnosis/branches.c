@@ -11,8 +11,12 @@ static void drop_rehearsals(const struct snapshot *snapshot, struct problem_list
 	for (size_t i = 0; i < problems->n_problems; i++) {
 		struct problem *problem = &problems->problems[i];
 		_cleanup_free_ char *ns = problem_part(problem, "NAMESPACE");
-		const struct snapshot_head *at = ns ? snapshot_head(snapshot, ns) : NULL;
+		_cleanup_free_ char *instance = problem_part(problem, "INSTANCE");
+		const struct snapshot_head *at = NULL;
 
+		if (!ns && instance)
+			ns = xstrndup(instance, strcspn(instance, "."));
+		at = ns ? snapshot_head(snapshot, ns) : NULL;
 		if (at && head_is_rehearsal(at->head))
 			codec_clear(&problem_schema, problem);
 		else

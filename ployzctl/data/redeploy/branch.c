@@ -356,6 +356,11 @@ static int add_certificates(struct branch *branch, struct manifest *manifest)
 		terminal_line(stderr,
 			      "warning: %s; a route without TLS sends the password unencrypted",
 			      verdict->refusals->message);
+	else
+		terminal_line(
+			stderr,
+			"note: the hosts of %s use HTTPS, because of the password; see --no-tls",
+			branch->ns);
 	return 0;
 }
 

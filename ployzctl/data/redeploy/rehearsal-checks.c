@@ -125,7 +125,7 @@ static void run_test(const struct rehearsed_code *code, const struct service *se
 	if (result->state == CODE_FAILS && code->tests != code->original)
 		result->hint =
 			xstrdup("it has no test, and so got that of the release; if its image "
-				"lacks that test, deploy once without --rehearse");
+				"lacks that test, deploy once with --accept-unrehearsed");
 	if (result->state == CODE_FAILS && code->follows_broken_run)
 		terminal_line(stderr,
 			      "note: the deploy has broken off an earlier run of a test; if this "
@@ -259,7 +259,7 @@ static void count(struct rehearsal_watch *watch, struct repeated *item)
 	if (!item->is_pending || item->check.stream)
 		return;
 	item->is_pending = false;
-	watch->has_broken_run |= item->kind == CHECK_TEST && status != 0;
+	watch->has_broken_run |= item->kind == CHECK_TEST && (status < 0 || status == EXIT_KILLED);
 	rehearsal_count_run(&item->times, item->check.took_usec,
 			    item->order.command ? status == 0 : status > 0 && status < 500);
 }

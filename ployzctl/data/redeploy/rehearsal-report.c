@@ -169,13 +169,16 @@ char **rehearsal_lines(const struct rehearsal *report, uint64_t now_usec)
 static char *failure_step(const struct rehearsal *report, const struct rehearsal_code *code)
 {
 	_cleanup_free_ char *hosts = strv_join(code->lookups, ", ");
+	_cleanup_free_ char *logs =
+		code->has_committed
+			? xstrdup("")
+			: xasprintf("run `ployzctl logs %s --deploy %s` to see its output; ",
+				    report->ns, code->deploy);
 
-	return xasprintf(
-		"run `ployzctl logs %s --deploy %s` to see its output; the copy cannot reach "
-		"%s%s, so if the application needs that, make it do without while "
-		"variable " REHEARSAL_VARIABLE " is set",
-		report->ns, code->deploy,
-		code->lookups ? "the hosts that it has looked up, " : "the outside", hosts);
+	return xasprintf("%sthe copy cannot reach %s%s, so if the application needs that, make it "
+			 "do without while variable " REHEARSAL_VARIABLE " is set",
+			 logs, code->lookups ? "the hosts that it has looked up, " : "the outside",
+			 hosts);
 }
 
 int rehearsal_refuse_incomplete(const struct rehearsal *report)

@@ -346,6 +346,7 @@ static const struct head *judge_deploy(struct rehearsing *r, const struct stage 
 	const struct snapshot_head *at = NULL;
 
 	stage->result->deploy = task->record ? xstrdup(task->deploy) : NULL;
+	stage->result->has_committed = task->committed;
 	if (!task->committed) {
 		stage->result->reason = error ? xstrdup(error->message) : NULL;
 		if (rehearsal_blames_code(task->record))

@@ -23,12 +23,13 @@ enum rehearsal_state {
 /* How one revision has run in the branch. */
 struct rehearsal_code {
 	enum rehearsal_state state;
-	char **pages;	/* the services that have answered their page */
-	char **tests;	/* the services whose test has passed */
-	char *reason;	/* why it fails, or could not be tested; or NULL */
-	char **lookups; /* the outside hosts that it has looked up, if it fails */
-	char *hint;	/* the next step that belongs to `reason`, or NULL */
-	char *deploy;	/* that has started it, or NULL */
+	char **pages;	    /* the services that have answered their page */
+	char **tests;	    /* the services whose test has passed */
+	char *reason;	    /* why it fails, or could not be tested; or NULL */
+	char **lookups;	    /* the outside hosts that it has looked up, if it fails */
+	char *hint;	    /* the next step that belongs to `reason`, or NULL */
+	char *deploy;	    /* that has started it, or NULL */
+	bool has_committed; /* its deploy has; `logs --deploy` shows only a failed one */
 };
 struct rehearsal_migration {
 	char *service;
@@ -132,7 +133,7 @@ struct rehearsal_watch *rehearsal_watch_new(const struct rehearsed_code *code,
 /* It is the `meanwhile` of a struct deploy_task. */
 void rehearsal_watch_turn(void *watch);
 /* Waits for the checks that still run, and adds the longest wait to the report. Returns whether a
- * run of a test has not passed, as when the deploy has stopped its replica. */
+ * run of a test was broken off, as when the deploy has stopped its replica. */
 bool rehearsal_watch_finish(struct rehearsal_watch *watch, struct rehearsal *report);
 void rehearsal_watch_free(struct rehearsal_watch *watch);
 DEFINE_CLEANUP(struct rehearsal_watch, rehearsal_watch_free);
