@@ -2,6 +2,8 @@
  */
 #include "agentd/network/network.h"
 
+#include "lib/model/rules/address-rules.h"
+
 static const struct {
 	const char *name, *what;
 	bool forward, from_mesh;
@@ -262,9 +264,9 @@ void trial_advice_port(const struct trial_host *host, const struct trial_port *p
 
 static bool only_passes(const char *rule)
 {
-	_cleanup_(strv_freep) char **words = strv_split(rule, " ");
+	_cleanup_(strv_freep) char **words = address_rules_filter_words(rule);
 
-	return strv_contains(words, "accept") || strv_contains(words, "return");
+	return !words;
 }
 
 char **trial_advice_bypassed(const char *listing)

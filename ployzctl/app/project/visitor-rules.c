@@ -50,21 +50,44 @@ static char *restriction_of(const struct project *project, const struct service 
 
 /* --- DOCKER-USER */
 
-/* A rule that is not understood counts as one that refuses the route's visitors. */
-static bool may_refuse(const char *rule, const struct service *service,
-		       const struct route_spec *route)
+/* Whether an original has published the route's port as `port`. The engine's answer lacks the
+ * container's port, so each one counts that the service does not keep for another. */
+static bool was_published(const struct project *project, const struct service *service,
+			  const struct route_spec *route, int64_t port)
 {
-	_cleanup_(strv_freep) char **words = strv_split(rule, " ");
+	const struct takeover *found = project->takeover.found;
+	const char *target = route->http ? route->http->port : route->tcp->port;
+
+	for (size_t i = 0; i < service->n_publish; i++)
+		if (service->publish[i].host_port == port &&
+		    !streq(service->publish[i].port, target) &&
+		    service_port(service, service->publish[i].port)->protocol != PROTOCOL_UDP)
+			return false;
+	for (const struct original *o = found->containers;
+	     o < found->containers + found->n_containers; o++)
+		for (size_t i = 0; i < o->n_ports; i++)
+			if (o->ports[i].port == port && o->ports[i].protocol != PROTOCOL_UDP &&
+			    streq(compose_name(&project->compose, o->service), service->name))
+				return true;
+	return false;
+}
+
+/* A rule that is not understood counts as one that refuses the route's visitors. */
+static bool may_refuse(const char *rule, const struct project *project,
+		       const struct service *service, const struct route_spec *route)
+{
+	_cleanup_(strv_freep) char **words = address_rules_filter_words(rule);
 	int64_t port = 0;
 
-	if (strv_contains(words, "accept") || strv_contains(words, "return"))
+	if (!words)
 		return false;
-	for (char **word = words; word && word[0] && word[1]; word++)
+	for (char **word = words; word[0] && word[1]; word++)
 		if (streq(*word, "udp") && streq(word[1], "dport"))
 			return false;
 		else if ((streq(*word, "dport") || streq(*word, "proto-dst")) &&
 			 int_parse(word[1], 1, UINT16_MAX, &port) == 0)
 			return port == port_of(service, route) ||
+			       was_published(project, service, route, port) ||
 			       (route->tcp ? port == route->tcp->listen
 					   : port == 80 || port == 443);
 	return true;
@@ -82,7 +105,7 @@ void visitor_rules_judge_firewall(const struct project *project, char *const *ru
 			_cleanup_free_ char *hint = xasprintf("%s; " NEXT_ACCEPT, step);
 			char *const *rule = rules;
 
-			while (rule && *rule && !may_refuse(*rule, service, route))
+			while (rule && *rule && !may_refuse(*rule, project, service, route))
 				rule++;
 			if (rule && *rule && is_open(route))
 				takeover_refuse(plan, hint,
@@ -140,7 +163,7 @@ bool visitor_rules_exist(const struct project *project)
 	for (size_t i = 0; project->is_first && i < project->manifest->n_services; i++)
 		if (visitor_rules_concern(&project->manifest->services[i]))
 			read_service(&list, project, &project->manifest->services[i], nullptr);
-	return list.count > 0;
+	return address_rules_lost(&list, 0, VISITOR_HIDDEN, nullptr) != nullptr;
 }
 
 /* Returns NULL if that server cannot use the header. The caller frees the result. */
@@ -148,7 +171,7 @@ static char *header_step(enum web_server server, const char *gateways)
 {
 	if (server == SERVER_NGINX)
 		return xasprintf("add `set_real_ip_from %s; real_ip_header X-Forwarded-For;` to "
-				 "each `server` of that port",
+				 "each `server` of that port, or to `http`",
 				 gateways);
 	if (server == SERVER_CADDY)
 		return xasprintf("write `client_ip` for each `remote_ip`, and add `trusted_proxies "
@@ -156,7 +179,7 @@ static char *header_step(enum web_server server, const char *gateways)
 				 gateways);
 	if (server == SERVER_TRAEFIK)
 		return xasprintf(
-			"give the middleware `ipStrategy: {depth: 1}`, and the entry point "
+			"give each such middleware `ipStrategy: {depth: 1}`, and the entry point "
 			"`forwardedHeaders: {trustedIPs: [%s]}`",
 			gateways);
 	if (server == SERVER_APACHE)
@@ -208,7 +231,8 @@ static void judge_route(const struct project *project, const struct service *ser
 			const struct route_spec *route, const struct directives *list,
 			const char *gateways, struct plan *plan)
 {
-	const struct directive *rule = address_rules_lost(list, source_of(route), gateways);
+	const struct directive *rule =
+		address_rules_lost(list, port_of(service, route), source_of(route), gateways);
 	_cleanup_free_ char *own = nullptr, *restriction = nullptr, *hint = nullptr;
 
 	if (!rule || !is_open(route))

@@ -149,7 +149,12 @@ static void bypassed(void)
 		{ "a rule that drops is named with its exceptions",
 		  "\t\tip saddr 192.0.2.7 counter return\n\t\tcounter drop\n\t\tcounter return\n",
 		  "ip saddr 192.0.2.7 counter return|counter drop" },
-		{ "so is a jump", "\t\tcounter jump bans\n", "counter jump bans" },
+		{ "so is one whose comment has a verdict",
+		  "\t\tdrop comment \"we accept only the office\"\n",
+		  "drop comment \"we accept only the office\"" },
+		{ "but not one that accepts with a comment", "\t\taccept comment \"no drop\"\n",
+		  "" },
+		{ "a jump is named", "\t\tcounter jump bans\n", "counter jump bans" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
