@@ -41,6 +41,7 @@ is_untouched() {
 
 must operate deploy
 before=$(lives)
+sed -i 's/\[python, manage.py, migrate\]/[python, -c, "[bytes([1]) * 2**20 for _ in range(4000)]"]/' "$work/desk/compose.yaml"
 leave_memory 300
 run operate branch desk crowd --yes
 like "$code $(echo "$err" | tr '\n' ' ')" '^6 .*is spare' 'a branch is refused'
@@ -50,7 +51,6 @@ like "$err" 'is spare' '  for that reason'
 is_untouched
 
 leave_memory 900
-sed -i 's/\[python, manage.py, migrate\]/[python, -c, "[bytes([1]) * 2**20 for _ in range(4000)]"]/' "$work/desk/compose.yaml"
 run operate plan --rehearse
 like "$out" 'cannot rehearse' 'a migration that takes all memory ends its rehearsal'
 like "$err" 'kernel .*for lack of memory' '  with that reason'
