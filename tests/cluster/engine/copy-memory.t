@@ -12,6 +12,7 @@
 unset DOCKER_HOST
 small_machine "$0" || skip_all 'the engine cannot limit memory here'
 if [ "${TEST_ENGINE-}" = podman ]; then podman_start "$0"; fi
+# shellcheck disable=SC2119 # the default options
 cluster_with_images
 
 # release NAME [MIGRATION]: db holds as many megabytes as its volume specifies. dd keeps its buffer while the pipe is full.

@@ -29,6 +29,7 @@ counts_slow() {
 	[ "$(ctl --json top shop --routes | jq -s 'map(select(.kind == "route").slow) | max')" = 1 ]
 }
 
+# shellcheck disable=SC2119 # the default options
 cluster_with_images
 echo ann:sesame | ctl secret set shop/staff >/dev/null
 manifest web

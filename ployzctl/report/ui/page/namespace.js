@@ -1,7 +1,7 @@
 // The view `namespaces`: their list, or the routes, services, volumes, requests, replicas and usage of one.
 import { diagram } from './diagram.js';
 import { h } from './dom.js';
-import { bytes, counted, duration, now } from './format.js';
+import { bytes, counted, now } from './format.js';
 import { readiness } from './model.js';
 import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, outside, routeUrl, section, table, time, unknownNamespace } from './parts.js';
 import { plot } from './plot.js';
