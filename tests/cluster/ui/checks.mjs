@@ -303,21 +303,20 @@ async function checkTraffic() {
 		web: { image: 'shop:1', command: ['/bin/testsvc'], stop_grace: '200ms', ports: { http: { port: 8080 } }, routes } } })]);
 	await show(page, '#/namespaces/visited');
 	await says('routes to one port share their plots', `${card} h3`, /^\S*a\.test\S*, \S*b\.test\S*$/);
-	await says('without requests, they have no share of errors', card, /Requests0\.0\/s.*Errorsno value.*Response timeno value/);
+	await says('without requests, they have no share of errors', card, /Requests0\.0\/s.*Errorsno value.*Slower than 1 sno value/);
 	let slowestMs = 0;
 	for (let i = 0; i < 100; i++) {
 		const began = performance.now();
 
-		await Promise.all([visit('/slow/300'), visit('/append/line/nosuch/file')]);
+		await Promise.all([visit(i % 10 ? '/slow/300' : '/slow/1100'), visit('/append/line/nosuch/file')]);
 		slowestMs = Math.max(slowestMs, performance.now() - began);
 	}
-	// The slowest pair of requests bounds the rate and the response time, however busy the computer is.
-	await agrees('they show the requests, of which half fail, and the response time', async () => {
+	// The slowest pair of requests bounds the rate, however busy the computer is.
+	await agrees('they show the requests, of which half fail, and the share of slow ones', async () => {
 		const shown = await text(card);
-		const [, rate, time, unit] = /Requests([0-7]\.\d)\/s.*Errors[45]\d\.\d %.*Response time([\d.]+) (m?s)/.exec(shown) ?? [];
-		const ms = Number(time) * (unit === 's' ? 1000 : 1);
+		const [, rate, slow] = /Requests([0-7]\.\d)\/s.*Errors[45]\d\.\d %.*Slower than 1 s([\d.]+) %/.exec(shown) ?? [];
 
-		return [Number(rate) >= Math.min(1, 1000 / slowestMs) && ms >= 100 && ms < slowestMs || shown, true];
+		return [Number(rate) >= Math.min(1, 1000 / slowestMs) && Number(slow) > 0 && Number(slow) <= 50 || shown, true];
 	});
 	await says('the diagram marks the route', '.diagram .bad .detail', /to web: failing/);
 	await agrees('top counts these requests', async () => [figures((await json('top', 'visited', '--routes')).find(row => row.kind === 'route')), [200, 100]]);
