@@ -273,10 +273,11 @@ void failures_take(const struct map *records, const struct table *table, char *l
 	if (owner)
 		history_add(records_open_history(record, owner, now_usec), now_usec,
 			    &(struct sample){ .slow = 1 });
-	if (owner && !has_failed(&logged))
-		keep_slow(record, &logged, at_usec);
-	if (!has_failed(&logged))
+	if (!has_failed(&logged)) {
+		if (owner)
+			keep_slow(record, &logged, at_usec);
 		return;
+	}
 	if (streq(logged.backend, FRONTEND)) {
 		owner = unavailable_owner(table, &logged);
 		if (!owner)

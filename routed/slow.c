@@ -12,10 +12,8 @@ static uint64_t kind_of(const struct failed_request *request)
 	_cleanup_free_ char *text =
 		xasprintf("%s %.*s %u", request->service, (int)segment, request->path,
 			  (unsigned)__builtin_clzll((uint64_t)request->response_ms | 1));
-	_cleanup_free_ char *hash = hash_hex(text, strlen(text));
 
-	hash[2 * sizeof(uint64_t)] = '\0';
-	return strtoull(hash, nullptr, 16);
+	return map_hash(text, strlen(text));
 }
 
 static void drop_most_numerous(struct slow_requests *slow)
