@@ -52,6 +52,8 @@ static const struct config_row rows[] = {
 	  VOLUME_SOCKET_DEFAULT, "PATH", "socket of ployz-volume, which copies volumes", 0, 0 },
 	{ "btrfs-pool", CONFIG_STRING, offsetof(struct agentd_config, btrfs_pool), NULL, "DIR",
 	  "directory on a btrfs for the volumes with that driver", 0, 0 },
+	{ "audit-interval", CONFIG_DURATION, offsetof(struct agentd_config, audit_interval), "20h",
+	  "DURATION", "time between the audits of a standby whose changed blocks are tracked", 0, 0 },
 	{ "image-budget", CONFIG_STRING, offsetof(struct agentd_config, image_budget), "10%",
 	  "AMOUNT", "disk space for old images: a percentage, a size, or off to delete none", 0,
 	  0 },

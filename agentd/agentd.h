@@ -61,6 +61,7 @@ struct agentd_config {
 	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
 	char *volume_socket;   /* socket of ployz-volume */
 	char *btrfs_pool;      /* directory for volumes with that driver, or NULL */
+	uint64_t audit_interval; /* µs between the audits of a standby */
 	char *image_budget;    /* see image_budget_parse() */
 };
 

@@ -5,7 +5,9 @@
 #include <sys/socket.h>
 #include <zstd.h>
 
-#include "ployz-volume/blocks.h"
+#include "ployz-volume/capture.h"
+
+#define WRITE_BEHIND_BYTES ((int64_t)4 << 20)
 
 struct reception {
 	const struct work *work;
@@ -16,6 +18,7 @@ struct reception {
 	int64_t n_claimed;
 	ZSTD_DCtx *unpacker;
 	bool final;
+	bool instant;
 	bool continued; /* the files that are not requested are current */
 	bool stream_failed;
 
@@ -27,6 +30,7 @@ struct reception {
 	uint64_t next_index; /* the blocks below it are done */
 	struct sums_reader before;
 	struct sums_writer after;
+	int64_t written_back; /* the writeback of the bytes below it has begun */
 	char request[RUN_BYTES + 1], data[RUN_BYTES + 1], unpacked[RUN_BYTES];
 };
 
@@ -35,6 +39,7 @@ void reception_free(struct reception *reception)
 	if (!reception)
 		return;
 	sums_close(&reception->sums);
+	sums_writer_clear(&reception->after);
 	fclosep(&reception->in);
 	fclosep(&reception->out);
 	fclosep(&reception->requests);
@@ -167,7 +172,7 @@ static int read_back(struct reception *rx, uint64_t index, int64_t end)
 {
 	const struct extent extent = { rx->fd, rx->sums.seed,  (int64_t)index * BLOCK_BYTES,
 				       end,    sums_add_block, &rx->after,
-				       false };
+				       false, NULL };
 
 	keep_sums(rx, index);
 	while (sums_next(&rx->before, rx->next_index))
@@ -197,6 +202,18 @@ static int64_t unpack(struct reception *rx, const struct frame *frame, const cha
 									   : -EPROTO;
 }
 
+/* Otherwise the sync after a first pass would fill the disk's queue, and stall its services. That
+ * sync reports the errors. */
+static void write_behind(struct reception *rx, int64_t end)
+{
+	if (!rx->sums.pace || end - rx->written_back < WRITE_BEHIND_BYTES)
+		return;
+	if (rx->written_back)
+		sync_file_range(rx->fd, 0, rx->written_back, SYNC_FILE_RANGE_WAIT_BEFORE);
+	sync_file_range(rx->fd, rx->written_back, end - rx->written_back, SYNC_FILE_RANGE_WRITE);
+	rx->written_back = end;
+}
+
 static int apply(struct reception *rx, const struct frame *frame)
 {
 	const char *bytes = NULL;
@@ -211,6 +228,8 @@ static int apply(struct reception *rx, const struct frame *frame)
 	rx->next_index = frame->number + ((uint64_t)size + BLOCK_BYTES - 1) / BLOCK_BYTES;
 	r = bytes ? place_bytes(rx->fd, bytes, (size_t)size, offset)
 		  : place_zeros(rx->fd, offset, size);
+	if (!rx->patch)
+		write_behind(rx, offset + size);
 	return r < 0 || !rx->patch ? r : read_back(rx, frame->number, offset + size);
 }
 
@@ -247,7 +266,7 @@ static int open_patch(struct reception *rx)
 	if (r < 0)
 		return r;
 	sums_read(&rx->before, rx->sums.fd, summary.offset, summary.count);
-	sums_write(&rx->after, &rx->sums);
+	sums_write(&rx->after, &rx->sums, &summary);
 	return fd_steal(&fd);
 }
 
@@ -264,6 +283,7 @@ static int receive_file(struct reception *rx)
 	rx->patch = frame.kind == FRAME_PATCH;
 	rx->size = (int64_t)frame.number;
 	rx->next_index = 0;
+	rx->written_back = 0;
 	rx->fd = fd = rx->patch ? open_patch(rx) : place_file(rx->path);
 	if (fd < 0)
 		return fd;
@@ -279,6 +299,26 @@ static int receive_file(struct reception *rx)
 static int receive_link(struct reception *rx)
 {
 	return place_link(rx->request, rx->path);
+}
+
+/* Reads up to the frame that follows the entries. */
+static int receive_entries(struct reception *rx, struct frame *ret_last, struct failure *failure)
+{
+	_cleanup_(fclosep) FILE *entries = frame_open_spool(rx->work->state);
+	struct frame frame = { 0 };
+	int r = entries ? 0 : -errno;
+
+	while (r == 0 && (r = next_frame(rx, ret_last)) == 0 && ret_last->kind == FRAME_ENTRY) {
+		frame_write(entries, *ret_last, rx->data);
+		r = metadata_create(rx->data, ret_last->size, failure);
+	}
+	if (r < 0)
+		return r;
+	frame_write(entries, (struct frame){ .kind = FRAME_END }, NULL);
+	r = spool_rewind(entries);
+	while (r == 0 && (r = frame_read(entries, &frame, rx->data)) == 0 && frame.kind != FRAME_END)
+		r = metadata_set(rx->data, frame.size, &rx->sums, failure);
+	return r;
 }
 
 /* --- the pass */
@@ -303,9 +343,11 @@ static int greet(struct reception *rx)
 	if (fread(&mark, sizeof(mark), 1, rx->in) != 1 || mark != BLOCKS_MARK ||
 	    next_frame(rx, &frame) < 0 ||
 	    (frame.kind != FRAME_HELLO && frame.kind != FRAME_FINAL &&
-	     frame.kind != FRAME_CONTINUE))
+	     frame.kind != FRAME_CONTINUE && frame.kind != FRAME_INSTANT))
 		return stream_result(rx, -EPROTO);
-	rx->final = frame.kind == FRAME_FINAL;
+	rx->instant = frame.kind == FRAME_INSTANT;
+	rx->final = frame.kind == FRAME_FINAL || rx->instant;
+	rx->sums.pace = frame.kind == FRAME_FINAL ? NULL : work->pace;
 	rx->continued = frame.kind == FRAME_CONTINUE;
 	rx->sums.uncached = work->job->standby != NULL;
 	return sums_use_seed(&rx->sums, frame.number);
@@ -342,7 +384,7 @@ static int exchange(struct reception *rx, struct failure *failure)
 	/* Without this frame, the sender could buffer the next one, and rsync's greeting with it.
 	 */
 	if (r == 0)
-		r = next_frame(rx, &last);
+		r = rx->instant ? receive_entries(rx, &last, failure) : next_frame(rx, &last);
 	if (r < 0 || last.kind != FRAME_END)
 		return r < 0 ? r : stream_result(rx, -EPROTO);
 	sums_await_tick();
@@ -369,6 +411,11 @@ int blocks_receive(const struct work *work, struct reception **ret, struct failu
 bool reception_is_final(const struct reception *reception)
 {
 	return reception->final;
+}
+
+bool reception_needs_rsync(const struct reception *reception)
+{
+	return !reception->instant;
 }
 
 /* Nobody reads a standby, so its pages would only displace those of the machine's services. */

@@ -9,7 +9,7 @@
 #include <time.h>
 #include <zstd.h>
 
-#include "ployz-volume/blocks.h"
+#include "ployz-volume/capture.h"
 
 #define USEC_PER_SECOND 1e6
 #define RUNS_PER_SECOND 10  /* at least, under a limit of the rate */
@@ -20,7 +20,10 @@
 struct sending {
 	const struct work *work;
 	const struct changes *changes;
-	struct sums sums;
+	struct source *source;
+	struct sums *sums;
+	const struct capture_state *capture; /* NULL: rsync follows */
+	bool has_lost_instant;		     /* it was not enough for a file */
 	FILE *in, *out;
 	FILE *requests; /* the digest of each FRAME_FILE */
 	FILE *answers;
@@ -34,8 +37,7 @@ struct sending {
 	bool stream_failed;
 
 	/* The current file. */
-	struct sums_reader theirs;
-	struct sums_writer ours;
+	struct patch patch;
 	uint64_t run_index; /* first block of the data or the zeros that wait */
 	size_t run_size;
 	uint64_t run_zeros;
@@ -44,7 +46,8 @@ struct sending {
 
 static void sending_free(struct sending *s)
 {
-	sums_close(&s->sums);
+	sums_writer_clear(&s->patch.ours);
+	spans_clear(&s->patch.differing);
 	fclosep(&s->in);
 	fclosep(&s->out);
 	fclosep(&s->requests);
@@ -143,7 +146,7 @@ static int request(const struct change *change, void *userdata)
 	if (streq(first, change->path)) {
 		frame.kind = FRAME_FILE;
 		frame.number = lstat(change->path, &st) == 0 ? (uint64_t)st.st_size : 0;
-		r = sums_get(&s->sums, change->device, change->inode, &last);
+		r = sums_get(s->sums, change->device, change->inode, &last);
 		fwrite(&last.digest, sizeof(last.digest), 1, s->requests);
 		end = mempcpy(end, &last.digest, sizeof(last.digest));
 	} else {
@@ -155,6 +158,8 @@ static int request(const struct change *change, void *userdata)
 
 static enum frame_kind first_frame(const struct sending *s)
 {
+	if (s->capture)
+		return FRAME_INSTANT;
 	if (s->work->job->final)
 		return FRAME_FINAL;
 	return s->work->job->continues && s->changes->follows ? FRAME_CONTINUE : FRAME_HELLO;
@@ -165,7 +170,7 @@ static int send_requests(struct sending *s)
 	int r = 0;
 
 	fwrite(&(uint16_t){ BLOCKS_MARK }, sizeof(uint16_t), 1, s->out);
-	put(s, (struct frame){ first_frame(s), 0, s->sums.seed }, NULL);
+	put(s, (struct frame){ first_frame(s), 0, s->sums->seed }, NULL);
 	r = removal_copy(s->changes->removals, s->out);
 	if (r == 0)
 		r = listing_each(s->changes, request, s);
@@ -193,7 +198,7 @@ static int store_answers(struct sending *s)
 	return r < 0 ? r : frame_flush(s->answers);
 }
 
-/* Prepares s->theirs. Returns 1 if that has the sums of the receiver's file, 0 if the file must be
+/* Prepares s->patch.theirs. Returns 1 if that has the sums of the receiver's file, 0 if the file must be
  * sent whole, or a negative errno. */
 static int take_answer(struct sending *s, const struct change *change)
 {
@@ -202,11 +207,11 @@ static int take_answer(struct sending *s, const struct change *change)
 	struct hash asked;
 	int r = frame_read(s->answers, &frame, s->run);
 
-	sums_read(&s->theirs, -1, 0, 0);
+	sums_read(&s->patch.theirs, -1, 0, 0);
 	if (r < 0 || fread(&asked, sizeof(asked), 1, s->requests) != 1)
 		return -EPROTO;
 	if (frame.kind == FRAME_SUMS) {
-		sums_read(&s->theirs, fileno(s->answers), ftello(s->answers),
+		sums_read(&s->patch.theirs, fileno(s->answers), ftello(s->answers),
 			  (int64_t)frame.number);
 		r = fseeko(s->answers, (off_t)(frame.number * sizeof(struct sum)), SEEK_CUR);
 		return r < 0 ? -errno : 1;
@@ -214,10 +219,10 @@ static int take_answer(struct sending *s, const struct change *change)
 	if (frame.kind != FRAME_SAME)
 		return frame.kind == FRAME_ABSENT ? 0 : -EPROTO;
 	/* After a rename, this pass may already have read that inode under another name. */
-	r = sums_get(&s->sums, change->device, change->inode, &last);
+	r = sums_get(s->sums, change->device, change->inode, &last);
 	if (r < 0 || !hash_equal(&last.digest, &asked))
 		return r;
-	sums_read(&s->theirs, s->sums.fd, last.offset, last.count);
+	sums_read(&s->patch.theirs, s->sums->fd, last.offset, last.count);
 	return 1;
 }
 
@@ -244,21 +249,6 @@ static int flush_run(struct sending *s)
 	return put(s, (struct frame){ FRAME_DATA, (uint32_t)size, s->run_index }, s->run);
 }
 
-/* The receiver has data in blocks below `limit` that are now zeros. */
-static int clear_blocks(struct sending *s, uint64_t limit)
-{
-	int r = 0;
-
-	for (const struct sum *sum = NULL; r == 0 && (sum = sums_next(&s->theirs, limit));) {
-		if (!s->run_zeros || s->run_index + s->run_zeros != le64toh(sum->index)) {
-			r = flush_run(s);
-			s->run_index = le64toh(sum->index);
-		}
-		s->run_zeros++;
-	}
-	return r;
-}
-
 static bool continues_run(const struct sending *s, const struct block *block)
 {
 	const int64_t rate = s->work->job->rate;
@@ -268,23 +258,21 @@ static bool continues_run(const struct sending *s, const struct block *block)
 	       (!rate || (int64_t)s->run_size < rate / RUNS_PER_SECOND);
 }
 
-static int on_block(const struct block *block, void *userdata)
+static int send_block(const struct block *block, void *userdata)
 {
 	struct sending *s = userdata;
-	int r = sums_add_block(block, &s->ours);
-	const struct sum *theirs = NULL;
+	const bool continues = block->bytes ? continues_run(s, block)
+					    : s->run_zeros && s->run_index + s->run_zeros == block->index;
+	int r = 0;
 
-	if (r == 0)
-		r = clear_blocks(s, block->index);
-	theirs = sums_next(&s->theirs, block->index + 1);
-	if (r < 0 || (theirs && hash_equal(&theirs->hash, &block->hash)))
-		return r;
-	if (!continues_run(s, block)) {
+	if (!continues) {
 		r = flush_run(s);
 		s->run_index = block->index;
 	}
-	memcpy(s->run + s->run_size, block->bytes, block->size);
+	if (block->bytes)
+		memcpy(s->run + s->run_size, block->bytes, block->size);
 	s->run_size += block->size;
+	s->run_zeros += !block->bytes;
 	return r;
 }
 
@@ -295,29 +283,98 @@ static bool is_read_once(const struct sending *s, const struct stat *st)
 	return s->work->job->pass == 1 && st->st_ctim.tv_sec < time(NULL) - RECENT_S;
 }
 
-static int send_contents(struct sending *s, int fd, const struct stat *st, bool patch)
+/* Prepares s->patch for the file of a delta. Sets *ret_lacking to the blocks outside the delta that
+ * the receiver needs. */
+static int plan_patch(struct sending *s, const struct delta *delta, struct summary *ret_summary,
+		      struct spans *ret_lacking)
 {
-	const struct extent extent = { fd, s->sums.seed,       0, st->st_size, on_block,
-				       s,  is_read_once(s, st) };
-	const uint64_t size = (uint64_t)st->st_size;
-	struct summary summary = { 0 };
-	struct file_end end = { .seconds = htole64((uint64_t)st->st_mtim.tv_sec),
-				.nanoseconds = htole64((uint64_t)st->st_mtim.tv_nsec) };
-	int r = put(s, (struct frame){ patch ? FRAME_PATCH : FRAME_CREATE, 0, size }, NULL);
+	struct patch *patch = &s->patch;
+	int r = sums_get(s->sums, delta->st.st_dev, delta->st.st_ino, ret_summary);
 
-	sums_write(&s->ours, &s->sums);
+	sums_read(&patch->before, s->sums->fd, ret_summary->offset, ret_summary->count);
+	patch->blocks = &delta->blocks;
+	patch->suspects = &delta->suspects;
+	patch->done = 0;
+	spans_clear(&patch->differing);
+	if (r == 0 && delta->trusted)
+		r = patch_find_unequal(patch, block_count(delta->st.st_size), ret_lacking);
+	spans_subtract(ret_lacking, &delta->blocks);
+	return r;
+}
+
+static int begin_file(struct sending *s, const struct delta *delta, const struct summary *summary,
+		      bool known)
+{
+	sums_write(&s->patch.ours, s->sums, summary);
+	return put(s, (struct frame){ known ? FRAME_PATCH : FRAME_CREATE, 0, (uint64_t)delta->st.st_size },
+		   NULL);
+}
+
+static int end_file(struct sending *s, const char *path, const struct delta *delta,
+		    struct summary *summary)
+{
+	struct file_end end = { .seconds = htole64((uint64_t)delta->st.st_mtim.tv_sec),
+				.nanoseconds = htole64((uint64_t)delta->st.st_mtim.tv_nsec) };
+	int r = patch_advance(&s->patch, block_count(delta->st.st_size)) ?: flush_run(s);
+
+	if (r < 0)
+		return r;
+	source_judge(s->source, path, delta, &s->patch.differing);
+	r = sums_finish(&s->patch.ours, &delta->st, summary);
+	end.digest = summary->expected = summary->digest;
 	if (r == 0)
-		r = extent_read(&extent);
-	if (r == 0)
-		r = clear_blocks(s, (size + BLOCK_BYTES - 1) / BLOCK_BYTES);
-	if (r == 0)
-		r = s->theirs.error < 0 ? s->theirs.error : flush_run(s);
-	if (r == 0)
-		r = sums_finish(&s->ours, st, &summary);
-	end.digest = summary.expected = summary.digest;
-	if (r == 0)
-		r = sums_put(&s->sums, &summary);
+		r = sums_put_layout(s->sums, summary, &delta->layout);
 	return r < 0 ? r : put(s, (struct frame){ FRAME_DONE, sizeof(end), 0 }, &end);
+}
+
+/* Only a whole file is read at a pace, because the rounds must catch up with its writers. */
+static int send_contents(struct sending *s, const struct change *change, int fd, bool known,
+			 struct delta *delta)
+{
+	const struct volume_job *job = s->work->job;
+	struct extent extent = { .fd = fd,
+				 .seed = s->sums->seed,
+				 .end = delta->st.st_size,
+				 .fn = patch_add_block,
+				 .userdata = &s->patch,
+				 .uncached = is_read_once(s, &delta->st) };
+	const uint64_t since_usec = delta->st.st_ino == change->inode ? change->since_usec : 0;
+	_cleanup_(spans_clear) struct spans lacking = {};
+	struct summary summary;
+	int r = 0;
+
+	if (job->tracked)
+		r = source_find_delta(s->source, fd, since_usec, job->final, delta);
+	else
+		spans_add(&delta->blocks, 0, block_count(delta->st.st_size));
+	r = r ?: plan_patch(s, delta, &summary, &lacking) ?: begin_file(s, delta, &summary, known);
+	spans_unite(&delta->blocks, &lacking);
+	if (r == 0 && job->tracked)
+		r = delta_read(delta, fd, &extent,
+			       job->final || (known && delta->trusted) ? NULL : s->work->pace);
+	else if (r == 0)
+		r = extent_read(&extent);
+	return r < 0 ? r : end_file(s, change->path, delta, &summary);
+}
+
+/* Returns -ESTALE, and has sent nothing, if the receiver needs more than the capture has. */
+static int send_captured(struct sending *s, const struct change *change, bool known)
+{
+	const struct captured_file *file = capture_find(s->capture, change->device, change->inode);
+	_cleanup_(spans_clear) struct spans lacking = {};
+	struct summary summary;
+	int r = 0;
+
+	if (!file && s->patch.theirs.fd == s->sums->fd)
+		return put(s, (struct frame){ .kind = FRAME_SKIP }, NULL);
+	if (!file || !time_equal(file->delta.st.st_ctim, change->ctime))
+		return -ESTALE;
+	r = plan_patch(s, &file->delta, &summary, &lacking);
+	if (r == 0)
+		r = lacking.count ? -ESTALE : begin_file(s, &file->delta, &summary, known);
+	for (size_t i = 0; r == 0 && i < file->count; i++)
+		r = patch_add_block(&file->blocks[i], &s->patch);
+	return r < 0 ? r : end_file(s, change->path, &file->delta, &summary);
 }
 
 /* Whether rsync can leave a file to the next pass, which has it in any case. rsync would only set a
@@ -328,7 +385,7 @@ static bool may_wait(const struct sending *s, const struct change *change, int f
 
 	if (s->work->job->final || s->changes->first || change->linked || change->was_linked)
 		return false;
-	return change->young || (fstat(fd, &now) == 0 && now.st_ctim.tv_sec > change->ctime_s);
+	return change->young || (fstat(fd, &now) == 0 && now.st_ctim.tv_sec > change->ctime.tv_sec);
 }
 
 /* Returns 1 if rsync must get the path, 0 if not, or a negative errno. Sets *size if it has sent
@@ -336,18 +393,24 @@ static bool may_wait(const struct sending *s, const struct change *change, int f
 static int send_file(struct sending *s, const struct change *change, int64_t *size)
 {
 	const int known = take_answer(s, change);
-	struct stat st;
-	_cleanup_close_ int fd = known < 0 ? known : extent_open(change->path, O_RDONLY, &st);
-	int r = fd;
+	_cleanup_(delta_clear) struct delta delta = {};
+	_cleanup_close_ int fd = -1;
+	int r = known;
 
+	if (r >= 0)
+		r = s->capture && !s->has_lost_instant ? send_captured(s, change, known) : -ESTALE;
+	if (r != -ESTALE)
+		return r;
+	s->has_lost_instant = true;
+	r = fd = extent_open(change->path, O_RDONLY, &delta.st);
 	if (fd == -ENOENT)
 		r = put(s, (struct frame){ .kind = FRAME_SKIP }, NULL);
 	else if (fd >= 0)
-		r = send_contents(s, fd, &st, known);
+		r = send_contents(s, change, fd, known, &delta);
 	if (r < 0)
 		return r;
 	if (fd >= 0)
-		*size = st.st_size;
+		*size = delta.st.st_size;
 	return fd < 0 || !known || !may_wait(s, change, fd);
 }
 
@@ -400,16 +463,37 @@ static int list_paths(struct sending *s)
 	return r;
 }
 
+/* --- the entries of an instant */
+
+struct describing {
+	struct sending *sending;
+	struct metadata_sender sender;
+};
+
+static int describe(const struct change *change, void *userdata)
+{
+	struct describing *d = userdata;
+
+	metadata_send(&d->sender, change->path, first_name(d->sending, change));
+	return stream_result(d->sending, ferror(d->sending->out) ? -EPIPE : 0);
+}
+
+static int send_entries(struct sending *s)
+{
+	struct describing d = { s, { .cursor.image = &s->capture->image, .out = s->out } };
+
+	return listing_each(s->changes, describe, &d);
+}
+
 /* --- the pass */
 
 static int prepare(struct sending *s)
 {
 	const struct work *work = s->work;
 	const struct volume_job *job = work->job;
-	const int r = sums_open(&s->sums, work->state, job->listing, true);
 
-	if (r < 0)
-		return r;
+	s->patch.send = send_block;
+	s->patch.userdata = s;
 	/* The later passes determine the pause, and have little data, so compression costs little.
 	 */
 	if (!job->local && (!s->changes->first || job->basis))
@@ -434,27 +518,34 @@ static int exchange(struct sending *s, struct failure *failure)
 	if (r < 0)
 		return r;
 	r = listing_each(s->changes, send_change, &(struct turn){ s, failure });
+	if (r == 0 && s->capture)
+		r = send_entries(s);
 	if (r == 0)
 		r = put(s, (struct frame){ .kind = FRAME_END }, NULL);
 	if (r == 0)
 		r = stream_result(s, frame_flush(s->out));
 	if (r == 0)
 		r = stream_result(s, read_verdict(s, MSG_WAITALL));
-	return r < 0 ? r : list_paths(s);
+	return r < 0 || s->capture ? r : list_paths(s);
 }
 
-int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure)
+int blocks_send(struct source *source, const struct changes *changes,
+		const struct capture_state *capture, struct failure *failure)
 {
 	_cleanup_(sending_freep) struct sending *s = xcalloc(1, sizeof(*s));
 	int r = 0;
 
-	s->work = work;
+	s->work = source->work;
 	s->changes = changes;
-	s->sums.fd = -1;
+	s->source = source;
+	s->sums = &source->sums;
+	s->capture = capture;
 	r = prepare(s);
 	if (r == 0)
 		r = exchange(s, failure);
-	if (r == 0 || failure_is_set(failure))
+	if (r == 0)
+		return capture && s->has_lost_instant;
+	if (failure_is_set(failure))
 		return r;
 	if (!s->stream_failed)
 		return fail_errno(failure, -r, "keep the sums of the volume");

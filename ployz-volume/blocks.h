@@ -40,6 +40,11 @@ static inline bool hash_equal(const struct hash *a, const struct hash *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 struct hash hash_from(XXH128_hash_t number);
+struct hash hash_block(const char *bytes, size_t size, uint64_t seed);
+static inline uint64_t block_count(int64_t size)
+{
+	return ((uint64_t)size + BLOCK_BYTES - 1) / BLOCK_BYTES;
+}
 
 struct block {
 	uint64_t index;
@@ -56,13 +61,25 @@ struct extent {
 	block_fn fn;
 	void *userdata;
 	bool uncached; /* the reading leaves no further pages in the cache */
+	const struct layout *layout; /* its holes count as zeros; may be NULL */
 };
 /* Reads the range once, and calls `fn` for each block that is not all zeros. What lies beyond the
  * end of the file counts as zeros. Returns 0 or a negative errno. */
 int extent_read(const struct extent *extent);
+/* The same without a search for holes. */
+int extent_read_data(const struct extent *extent);
+/* Moves *start to the next block with data, and sets *ret_end to the end of the blocks with data
+ * that follow it. Neither exceeds the end of the extent. */
+int extent_find_data(const struct extent *extent, int64_t *start, int64_t *ret_end);
 /* Opens a regular file without following a link, and sets *ret_st. Returns the descriptor, -ENOENT
  * if the path is anything else, or another negative errno. */
 int extent_open(const char *path, int flags, struct stat *ret_st);
+int extent_open_at(int parent, const char *name, int flags, struct stat *ret_st);
+
+/* --- reading.c */
+
+/* Like extent_read(), for these blocks of the file. `pace` may be NULL. */
+int reading_run(const struct extent *extent, const struct spans *blocks, struct pace *pace);
 
 /* --- sums.c; its int functions return 0 or a negative errno */
 
@@ -78,18 +95,29 @@ struct summary {
 	struct hash digest;    /* of the list of sums */
 	struct hash expected;  /* the digest of what the sender has sent */
 	int64_t offset, count; /* of the list in the store */
+	int64_t room;	       /* sums that fit there */
+	/* For a tracked sender, the struct layout at which they were true; see there. */
+	uint64_t mark_usec, size;
+	int64_t layout_offset;
+	uint32_t layout_count, layout_room;
 };
 struct sums {
 	int fd; /* -1: there is no store */
 	uint64_t seed;
 	int64_t end; /* where the next list is written */
 	XXH3_state_t *state;
-	bool uncached; /* set by the caller; as in struct extent */
+	/* The caller sets the remaining fields. */
+	bool uncached;	   /* as in struct extent */
+	struct pace *pace; /* for reading a file; may be NULL */
+	bool distrusted;   /* a file is read whatever its ctime */
 };
 #define SUMS_INIT { .fd = -1 }
 /* Opens the store of a listing, or a temporary one if `listing` is NULL. A new one gets a random
- * seed. Without `create`, a missing store leaves sums->fd at -1. */
+ * seed. Without `create`, a missing store leaves sums->fd at -1. It waits for the lock. */
 int sums_open(struct sums *sums, int state, const char *listing, bool create);
+/* Returns -ESTALE if the store has been removed or emptied since it was opened. */
+[[nodiscard]] int sums_lock(const struct sums *sums);
+void sums_unlock(const struct sums *sums);
 /* Empties the store unless it has this seed. */
 int sums_use_seed(struct sums *sums, uint64_t seed);
 int sums_forget(int state, const char *listing);
@@ -100,12 +128,24 @@ void sums_close(struct sums *sums);
 /* Finds the summary of an inode, which may be outdated. An unknown inode gets an empty one. */
 int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct summary *ret);
 [[nodiscard]] int sums_put(const struct sums *sums, const struct summary *summary);
-/* Returns the summary of a regular file, which is read unless its ctime is that of the summary. */
-int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret);
+/* Empties the summary of a file, but leaves its list in the store. */
+[[nodiscard]] int sums_withdraw(const struct sums *sums, const struct stat *st);
+bool sums_are_current(const struct summary *summary, const struct stat *st);
+int sums_get_layout(const struct sums *sums, const struct summary *summary, struct layout *ret);
+/* Stores the summary with this layout, whose mark may be 0. */
+[[nodiscard]] int sums_put_layout(struct sums *sums, struct summary *summary,
+				  const struct layout *layout);
+/* Returns the offset of so many new bytes at the end of the store, or a negative errno. */
+int64_t sums_reserve(struct sums *sums, int64_t size);
 /* Stores an empty list for a file that need not be read while it stays as it is. */
 [[nodiscard]] int sums_exempt(const struct sums *sums, const struct stat *st);
 /* Returns when a change of a file can no longer get the ctime of an earlier one. */
 void sums_await_tick(void);
+
+/* --- sums-list.c; its int functions return 0 or a negative errno */
+
+/* Returns the summary of a regular file, which is read unless its ctime is that of the summary. */
+int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret);
 
 /* Reads a list in order. */
 struct sums_reader {
@@ -118,21 +158,53 @@ struct sums_reader {
 void sums_read(struct sums_reader *reader, int fd, int64_t offset, int64_t count);
 /* Returns the next sum (borrowed) if its index is below `limit`, and otherwise NULL. */
 const struct sum *sums_next(struct sums_reader *reader, uint64_t limit);
+/* Returns the next sum without taking it, or NULL at the end. */
+const struct sum *sums_peek(struct sums_reader *reader);
+/* Skips the sums below an index, before the first is taken. */
+void sums_seek(struct sums_reader *reader, uint64_t index);
 
-/* Appends a list to the store. Only one list is written at a time. */
+/* Replaces a list. While it differs little from the old one, only the differences are kept, and are
+ * written over that one at the end. Otherwise it is appended to the store. The old list can be read
+ * until the end in both cases. Only one list is written at a time. */
 struct sums_writer {
 	struct sums *sums;
+	int64_t offset, room, old_count; /* of the list that is written */
+	bool in_place;
+	struct spans positions; /* of the differences */
+	struct sum *differences;
+	size_t n_differences;
 	int64_t count;
 	size_t held;
 	int error;
 	struct sum buffer[SUMS_BUFFERED];
 };
-void sums_write(struct sums_writer *writer, struct sums *sums);
+void sums_write(struct sums_writer *writer, struct sums *sums, const struct summary *old);
 void sums_add(struct sums_writer *writer, const struct sum *sum);
 /* A block_fn; `writer` is a struct sums_writer. */
 int sums_add_block(const struct block *block, void *writer);
 /* Makes the list that of `summary`, with the inode and ctime of `st`, and stores the summary. */
 int sums_finish(struct sums_writer *writer, const struct stat *st, struct summary *summary);
+void sums_writer_clear(struct sums_writer *writer);
+
+/* --- patch.c; its int functions return 0 or a negative errno */
+
+/* The sums of the file that is being sent. */
+struct patch {
+	struct sums_reader theirs, before;
+	struct sums_writer ours;
+	const struct spans *blocks;   /* those that are read */
+	const struct spans *suspects; /* as in struct delta */
+	struct spans differing;	      /* the suspects that have changed */
+	uint64_t done;		      /* the blocks below it are */
+	block_fn send;		      /* a block without bytes has become zeros */
+	void *userdata;
+};
+/* Adds the blocks below `end` whose old sums the receiver does not have. */
+int patch_find_unequal(const struct patch *patch, uint64_t end, struct spans *blocks);
+/* A block_fn; `userdata` is the struct patch. */
+int patch_add_block(const struct block *block, void *userdata);
+/* Finishes the blocks below `limit`. */
+int patch_advance(struct patch *patch, uint64_t limit);
 
 /* --- frames.c; its int functions return 0 or a negative errno */
 
@@ -162,6 +234,8 @@ enum frame_kind {
 	FRAME_DONE,   /* a struct file_end */
 	/* Replaces FRAME_HELLO if the requests are only the changes since an earlier refresh. */
 	FRAME_CONTINUE,
+	FRAME_INSTANT, /* replaces FRAME_FINAL if a FRAME_ENTRY has each entry, and no rsync follows */
+	FRAME_ENTRY,   /* follows the contents; see metadata.c */
 };
 /* The numbers of these structs are little-endian on the wire. */
 struct frame {
@@ -198,6 +272,9 @@ int place_file(const char *path);
 int place_from_basis(const char *path, int64_t size);
 /* Does nothing unless `first` is a regular file. */
 int place_link(const char *first, const char *path);
+/* Creates anything but a regular file, or links it to `first` if that is another path. A directory
+ * that exists stays. */
+int place_node(const char *path, const char *first, const struct stat *st, const char *target);
 int place_bytes(int fd, const char *bytes, size_t size, int64_t offset);
 int place_zeros(int fd, int64_t offset, int64_t size);
 
@@ -210,8 +287,12 @@ int partial_prune(FILE *requests, struct failure *failure);
 
 /* --- blocks-send.c and blocks-receive.c */
 
-/* Sends the contents of the changed files, and writes the paths that rsync must then send. */
-int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure);
+struct source;
+struct capture_state;
+/* Sends the contents of the changed files, and writes the paths that rsync must then send. With a
+ * `capture`, it sends that instant whole, and returns 1 if it has had to read a file instead. */
+int blocks_send(struct source *source, const struct changes *changes,
+		const struct capture_state *capture, struct failure *failure);
 
 struct reception;
 /* Receives the contents. *ret is set in any case. */
@@ -219,6 +300,7 @@ int blocks_receive(const struct work *work, struct reception **ret, struct failu
 /* Reads the files that rsync has changed since, so that the final pass need not. */
 int blocks_settle(struct reception *reception, struct failure *failure);
 bool reception_is_final(const struct reception *reception);
+bool reception_needs_rsync(const struct reception *reception);
 void reception_free(struct reception *reception);
 DEFINE_CLEANUP(struct reception, reception_free);
 

@@ -73,7 +73,7 @@ static int compare(const struct work *work, struct cloning *cloning, struct fail
 	if (r == 0)
 		r = work_digest(work, &cloning->sums, failure);
 	if (r == 0)
-		r = survey_tree(SANDBOX_SOURCE, &cloning->sums, &source, failure);
+		r = survey_tree(&TREE_AT(SANDBOX_SOURCE), &cloning->sums, &source, failure);
 	if (r == 0)
 		r = survey_refuse(&source, failure);
 	if (r < 0)

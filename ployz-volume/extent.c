@@ -18,12 +18,17 @@ struct hash hash_from(XXH128_hash_t number)
 	return hash;
 }
 
+struct hash hash_block(const char *bytes, size_t size, uint64_t seed)
+{
+	return hash_from(XXH3_128bits_withSeed(bytes, size, seed));
+}
+
 /* A FIFO opens without a writer, a socket fails with ENXIO, and a device with EACCES, because the
  * volume is mounted with nodev. */
-int extent_open(const char *path, int flags, struct stat *ret_st)
+int extent_open_at(int parent, const char *name, int flags, struct stat *ret_st)
 {
 	_cleanup_close_ int fd =
-		open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, S_IRUSR | S_IWUSR);
+		openat(parent, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, S_IRUSR | S_IWUSR);
 	const int error = errno;
 
 	if (fd >= 0 && fstat(fd, ret_st) < 0)
@@ -32,9 +37,14 @@ int extent_open(const char *path, int flags, struct stat *ret_st)
 		return S_ISREG(ret_st->st_mode) ? fd_steal(&fd) : -ENOENT;
 	if (verdict_is_race(error) || error == ENXIO || error == EISDIR)
 		return -ENOENT;
-	if (error == EACCES && (lstat(path, ret_st) < 0 || !S_ISREG(ret_st->st_mode)))
+	if (error == EACCES && (fstatat(parent, name, ret_st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(ret_st->st_mode)))
 		return -ENOENT;
 	return -error;
+}
+
+int extent_open(const char *path, int flags, struct stat *ret_st)
+{
+	return extent_open_at(AT_FDCWD, path, flags, ret_st);
 }
 
 static bool is_zero(const char *bytes, size_t size)
@@ -63,6 +73,8 @@ static int read_blocks(const struct extent *extent, int64_t offset, size_t size)
 	static char bytes[RUN_BYTES];
 	int r = read_run(extent->fd, bytes, size, offset);
 
+	if (extent->layout)
+		changes_mask(extent->layout, bytes, (uint64_t)offset, size);
 	for (size_t at = 0; r == 0 && at < size; at += BLOCK_BYTES) {
 		struct block block = { .index = ((uint64_t)offset + at) / BLOCK_BYTES,
 				       .bytes = bytes + at,
@@ -70,16 +82,22 @@ static int read_blocks(const struct extent *extent, int64_t offset, size_t size)
 
 		if (is_zero(block.bytes, block.size))
 			continue;
-		block.hash =
-			hash_from(XXH3_128bits_withSeed(block.bytes, block.size, extent->seed));
+		block.hash = hash_block(block.bytes, block.size, extent->seed);
 		r = extent->fn(&block, extent->userdata);
 	}
 	return r;
 }
 
-/* Moves *start to the next block with data, and sets *ret_end to the end of the blocks with data
- * that follow it. Neither exceeds the end of the extent. */
-static int find_data(const struct extent *extent, int64_t *start, int64_t *ret_end)
+int extent_read_data(const struct extent *extent)
+{
+	int r = 0;
+
+	for (int64_t at = extent->start; r == 0 && at < extent->end; at += (int64_t)RUN_BYTES)
+		r = read_blocks(extent, at, (size_t)MIN2(extent->end - at, (int64_t)RUN_BYTES));
+	return r;
+}
+
+int extent_find_data(const struct extent *extent, int64_t *start, int64_t *ret_end)
 {
 	int64_t data = *start, hole = extent->end;
 
@@ -115,7 +133,7 @@ int extent_read(const struct extent *extent)
 		if (size)
 			r = read_blocks(extent, at, size);
 		else
-			r = find_data(extent, &at, &end);
+			r = extent_find_data(extent, &at, &end);
 		at += (int64_t)size;
 	}
 	cache_end(&trail);

@@ -34,7 +34,7 @@ int64_t forecast_read_ms(const struct survey *survey)
 	/* A file of zeros would be read to its end, because none of its blocks is reported. */
 	if (fd >= 0)
 		extent_read(&(struct extent){ fd, 0, 0, MIN2(st.st_size, SAMPLE_MIN_BYTES << 5U),
-					      on_block, &sample, false });
+					      on_block, &sample, false, NULL });
 	if (sample.bytes >= SAMPLE_MIN_BYTES && sample.usec)
 		bytes_per_usec = (double)sample.bytes / (double)sample.usec;
 	return (int64_t)((double)survey->busy_bytes / bytes_per_usec / USEC_PER_MS);

@@ -13,6 +13,7 @@
 
 #include "lib/base/owners.h"
 #include "lib/daemon/disk.h"
+#include "ployz-volume/tracking.h"
 #include "ployz-volume/view.h"
 
 #define REQUEST_MS 10000 /* time limit for the arrival of the job */
@@ -138,6 +139,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 	struct report *report = job->work.report;
 	const bool done = state == VOLUME_STEP_DONE;
 	_cleanup_free_ char *suspect = done ? printable(report->suspect) : NULL;
+	_cleanup_free_ char *missed = state == VOLUME_STEP_RUNNING ? NULL : printable(report->missed);
 	_cleanup_free_ char *reason = printable(failure->message);
 	const uint64_t elapsed_usec = boot_now_usec() - job->begun_usec;
 	const bool sent = done && job->work.job->kind == JOB_SEND;
@@ -168,6 +170,12 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.in_memory = state == VOLUME_STEP_FAILED && report->in_memory,
 		.full = state == VOLUME_STEP_FAILED && report->full,
 		.ended_early = done && report->ended_early,
+		.tracking = done ? report->tracking : TRACKING_UNKNOWN,
+		.stage = done ? report->stage : STAGE_PREPARING,
+		.trusted = state != VOLUME_STEP_RUNNING && report->trusted,
+		.missed = missed,
+		.audited = done ? report->audited : 0,
+		.seed = done && report->seed[0] ? report->seed : NULL,
 	};
 	_cleanup_free_ char *text = codec_print(&volume_step_schema, &step);
 
@@ -242,9 +250,11 @@ static pid_t start_work(struct job *job, struct failure *failure)
 static int watch(struct job *job, struct failure *failure)
 {
 	struct pollfd events[] = { { job->signals, POLLIN, 0 }, { job->connection, POLLRDHUP, 0 } };
+	const enum job_kind kind = job->work.job->kind;
+	const int progress_ms = kind == JOB_TRACK || kind == JOB_AUDIT ? -1 : PROGRESS_MS;
 	struct signalfd_siginfo received;
 
-	while (poll(events, ARRAY_SIZE(events), PROGRESS_MS) <= 0) {
+	while (poll(events, ARRAY_SIZE(events), progress_ms) <= 0) {
 		if (!observe_stream(job))
 			return failure_set(failure, FAILURE_UNREACHABLE, verdict_hint(ETIMEDOUT),
 					   "the other machine has been "
@@ -272,6 +282,8 @@ static int supervise(struct job *job, struct failure *failure)
 	r = watch(job, failure);
 	kill(pid, SIGTERM);
 	waitpid(pid, NULL, 0);
+	if (job->work.job->kind == JOB_TRACK)
+		trace_sweep();
 	if (r < 0 || report->succeeded)
 		return r;
 	if (!report->reason[0])
@@ -307,7 +319,7 @@ static int dispatch(struct job *job, struct failure *failure)
 void job_serve(const struct helper_config *config, uid_t user, int connection)
 {
 	struct failure failure = FAILURE_INIT;
-	struct job job = { .connection = connection, .work = { .config = config, .stream = -1 } };
+	struct job job = { .connection = connection, .work = { .config = config, .connection = connection, .stream = -1 } };
 	int r;
 
 	sigaction(SIGCHLD, &(struct sigaction){ .sa_flags = SA_NOCLDSTOP }, NULL);

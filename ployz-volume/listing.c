@@ -18,8 +18,6 @@
 #define PENDING_LATER 'l' /* an earlier pass has succeeded */
 #define DRAFT_NAME ".%s"  /* a listing that is being written */
 #define EXPIRY_S (24 * 3600)
-/* A later change may get the same ctime, and a write() in progress has already set it. */
-#define YOUNG_S 2
 
 enum {
 	SENT = 1,	 /* part of this listing's pass */
@@ -29,11 +27,13 @@ enum {
 	WAS_LINKED = 16, /* may have several names on the receiver until the pass succeeds */
 	REGULAR = 32,
 	EMPTY = 64,
+	ABSENT = 128, /* the receiver may lack this inode at this path until the pass succeeds */
 };
 
 struct record {
 	uint64_t device, inode;
 	struct timespec ctime;
+	uint64_t since_usec; /* as in struct change */
 	uint32_t flags;
 	uint32_t length; /* of the path, which follows the record */
 };
@@ -50,7 +50,6 @@ struct reader {
 struct merge {
 	struct reader old;
 	struct changes *changes;
-	time_t begun;
 	char *renamed; /* "PATH/" of a directory that may have had another name meanwhile, or NULL
 			*/
 };
@@ -104,22 +103,18 @@ static bool same_inode(const struct record *record, const struct stat *st)
 	return record->device == st->st_dev && record->inode == st->st_ino;
 }
 
-static bool same_time(struct timespec a, struct timespec b)
-{
-	return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
-}
-
 /* Whether the receiver has the entry as it is now, given that the old record has the same path. */
 static bool is_current(const struct merge *m, const struct stat *st)
 {
 	const struct record *old = &m->old.record;
 
-	if (old->flags & (GONE | YOUNG))
+	if ((old->flags & (GONE | YOUNG)) ||
+	    (m->changes->forced && spans_have(m->changes->forced, st->st_ino)))
 		return false;
 	/* rsync has not found the entry if a directory above it had another name at that time. */
 	if ((old->flags & SENT) && (!m->old.committed || m->renamed))
 		return false;
-	return same_inode(old, st) && same_time(old->ctime, st->st_ctim);
+	return same_inode(old, st) && time_equal(old->ctime, st->st_ctim);
 }
 
 static void count_change(struct merge *m, const struct stat *st, bool linked)
@@ -146,7 +141,7 @@ static unsigned compare(struct merge *m, const struct scan_entry *entry)
 	/* A rename sets only the ctime of a directory; a change of its entries also sets the mtime.
 	 */
 	if (S_ISDIR(st->st_mode) && !m->renamed && !streq(entry->path, ".") &&
-	    !same_time(old->ctime, st->st_ctim) && !same_time(st->st_mtim, st->st_ctim))
+	    !time_equal(old->ctime, st->st_ctim) && !time_equal(st->st_mtim, st->st_ctim))
 		m->renamed = xasprintf("%s/", entry->path);
 	if (!was_linked(&m->old))
 		return SENT;
@@ -154,6 +149,19 @@ static unsigned compare(struct merge *m, const struct scan_entry *entry)
 	if (!m->old.committed || !same_inode(old, st))
 		removal_add(m->changes->removals, entry->path);
 	return SENT | WAS_LINKED;
+}
+
+/* Sets what the record takes from an old one with the same path. */
+static void inherit(const struct merge *m, const struct stat *st, struct record *record)
+{
+	const struct record *old = &m->old.record;
+
+	if (!(record->flags & SENT))
+		record->since_usec = m->changes->begun_usec;
+	else if (!same_inode(old, st) || (old->flags & (m->old.committed ? GONE : GONE | ABSENT)))
+		record->flags |= ABSENT;
+	else
+		record->since_usec = old->since_usec;
 }
 
 /* A write() sets the ctime when it begins, so no later listing would notice the rest of a slow one.
@@ -185,7 +193,7 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 {
 	struct merge *m = userdata;
 	const struct stat *st = &entry->st;
-	struct record record = { st->st_dev, st->st_ino, st->st_ctim, SENT,
+	struct record record = { st->st_dev, st->st_ino, st->st_ctim, 0, SENT | ABSENT,
 				 (uint32_t)strlen(entry->path) };
 
 	if (m->renamed && !str_starts(entry->path, m->renamed))
@@ -194,13 +202,14 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 		remove_old(m);
 	if (m->old.valid && streq(m->old.path, entry->path)) {
 		record.flags = compare(m, entry);
+		inherit(m, st, &record);
 		reader_next(&m->old);
 	}
 	if (!S_ISDIR(st->st_mode) && st->st_nlink > 1)
 		record.flags |= LINKED;
 	if (S_ISREG(st->st_mode))
 		record.flags |= st->st_size ? REGULAR : REGULAR | EMPTY;
-	if (st->st_ctim.tv_sec >= m->begun - YOUNG_S)
+	if (st->st_ctim.tv_sec >= m->changes->begun_s - YOUNG_S)
 		record.flags |= YOUNG;
 	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
 		await_writes(entry->path);
@@ -210,6 +219,7 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 	if (m->changes->unsynced && ((record.flags & SENT) || streq(entry->path, ".")))
 		record.flags |= YOUNG;
 	write_record(m, &record, entry->path);
+	m->changes->entries++;
 	if ((record.flags & SENT) && (!m->changes->first || streq(entry->path, ".")))
 		prepare_receiver(m, entry);
 	if ((record.flags & SENT) && !streq(entry->path, "."))
@@ -237,7 +247,9 @@ int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 			.path = new.path,
 			.device = record->device,
 			.inode = record->inode,
-			.ctime_s = record->ctime.tv_sec,
+			.ctime = record->ctime,
+			.since_usec = record->since_usec,
+			.absent = record->flags & ABSENT,
 			.regular = record->flags & REGULAR,
 			.empty = record->flags & EMPTY,
 			.linked = record->flags & LINKED,
@@ -273,7 +285,7 @@ static int create_files(int state, const char *draft, struct changes *changes)
 	return changes->paths && changes->removals ? 0 : -errno;
 }
 
-int listing_compare(int state, const char *name, const char *top, struct changes *changes,
+int listing_compare(int state, const char *name, const struct tree *tree, struct changes *changes,
 		    struct failure *failure)
 {
 	_cleanup_free_ char *draft = xasprintf(DRAFT_NAME, name);
@@ -286,17 +298,16 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 	r = create_files(state, draft, changes);
 	if (r < 0)
 		return fail_errno(failure, -r, "create a listing of the volume");
-	m.begun = time(NULL);
 	reader_start(&m.old, old);
 	changes->first = !old;
 	changes->follows = m.old.committed || m.old.state == PENDING_LATER;
 	fputc(changes->follows ? PENDING_LATER : PENDING, changes->listing);
-	r = scan_tree(top, visit, &m, failure);
+	r = tree->walk(tree->top, visit, &m, failure);
 	if (r == 0) {
 		while (m.old.valid)
 			remove_old(&m);
 		r = old && ferror(old) ? -EIO : spool_rewind(changes->removals) ?: spool_rewind(changes->listing);
-		if (r == 0 && renameat(state, draft, state, name) < 0)
+		if (r == 0 && !changes->is_trial && renameat(state, draft, state, name) < 0)
 			r = -errno;
 		if (r < 0)
 			fail_errno(failure, -r, "store the listing of the volume");

@@ -4,7 +4,7 @@
 #include <fcntl.h>
 #include <sys/xattr.h>
 
-#include "ployz-volume/blocks.h"
+#include "ployz-volume/tracking.h"
 
 #define NSEC_PER_USEC 1000
 #define USEC_PER_SECOND 1000000
@@ -23,10 +23,15 @@ static int refuse_changed(const struct scan_entry *entry, void *userdata, struct
 static void check_sums(const struct work *work, const char *top)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_(sums_close) struct sums sums = SUMS_INIT;
+	_cleanup_(audit_clear) struct audit audit = { .fd = -1 };
 	struct report *report = work->report;
 
-	if (!sums_exist(work->state, work->job->listing))
+	if (sums_open(&sums, work->state, work->job->listing, false) < 0 || sums.fd < 0)
 		snprintf(report->suspect, sizeof(report->suspect), "its sums are gone");
+	else if (audit_load(&audit, work->state, work->job->listing) < 0 || audit.suspects.count ||
+		 (audit.state.finished && audit_conclude(&audit, work) < 0))
+		snprintf(report->suspect, sizeof(report->suspect), "it has not passed its audit");
 	else if (scan_tree(top, refuse_changed, (void *)work->job, &why) < 0)
 		snprintf(report->suspect, sizeof(report->suspect), "%s", why.message);
 }

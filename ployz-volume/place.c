@@ -58,6 +58,27 @@ int place_link(const char *first, const char *path)
 	return r == 0 && link(first, path) < 0 ? -errno : r;
 }
 
+int place_node(const char *path, const char *first, const struct stat *st, const char *target)
+{
+	struct stat present;
+	int r = 0;
+
+	if (S_ISDIR(st->st_mode) && lstat(path, &present) == 0 && S_ISDIR(present.st_mode))
+		return 0;
+	r = make_room(path);
+	if (r < 0)
+		return r;
+	if (S_ISDIR(st->st_mode))
+		r = mkdir(path, S_IRWXU);
+	else if (!streq(first, path))
+		r = link(first, path);
+	else if (target)
+		r = symlink(target, path);
+	else
+		r = mknod(path, st->st_mode & S_IFMT, st->st_rdev);
+	return r < 0 ? -errno : 0;
+}
+
 int place_bytes(int fd, const char *bytes, size_t size, int64_t offset)
 {
 	for (size_t done = 0; done < size;) {
@@ -135,7 +156,7 @@ int place_from_basis(const char *path, int64_t size)
 		return -errno;
 	copy.fd = to;
 	copy.size = 0;
-	r = extent_read(&(struct extent){ from, 0, 0, size, add_block, &copy, false });
+	r = extent_read(&(struct extent){ from, 0, 0, size, add_block, &copy, false, NULL });
 	posix_fadvise(from, 0, 0, POSIX_FADV_DONTNEED);
 	return r < 0 ? r : flush(&copy);
 }

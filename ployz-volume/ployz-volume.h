@@ -13,6 +13,7 @@
 
 #include "lib/base/base.h"
 #include "lib/model/transfer/volume-job.h"
+#include "ployz-volume/changes.h"
 
 /* Paths in the sandbox. rsync can send a directory without its entries only by its name, so each
  * volume is mounted under the same name in a directory of its own. */
@@ -37,6 +38,14 @@
 #define DIGEST_BYTES 32
 #define DIGEST_TEXT_SIZE (2 * DIGEST_BYTES + 1)
 
+/* A later change may get the same ctime, and a write() in progress has already set it. */
+constexpr time_t YOUNG_S = 2;
+
+static inline bool time_equal(struct timespec a, struct timespec b)
+{
+	return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
 struct helper_config {
 	char *listen; /* NULL: the service manager passes one connection */
 	char *state;
@@ -56,10 +65,15 @@ struct report {
 	bool reflink;
 	bool in_memory;
 	bool ended_early;
+	bool trusted;
+	enum tracking tracking;
+	enum pass_stage stage;
+	int64_t audited;
 	int64_t read_ms, disk_bytes, links, free_inodes, disk_inodes;
 	uint64_t waited_usec; /* for the disk to sync, or because of the rate */
 	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
-	char suspect[600];
+	char seed[2 * sizeof(uint64_t) + 1];
+	char suspect[600], missed[600];
 	char reason[1024];
 	char hint[256];
 };
@@ -82,13 +96,29 @@ _noreturn_ void job_serve(const struct helper_config *config, uid_t user, int co
 struct work {
 	const struct helper_config *config;
 	const struct volume_job *job;
-	int stream; /* -1: none */
-	int state;  /* the state directory */
+	int connection; /* to agentd */
+	int stream;	/* -1: none */
+	int state;	/* the state directory */
 	struct report *report;
+	const struct device *device; /* NULL unless the job has to do with the tracker */
+	struct pace *pace;	     /* NULL: its readings are not slowed down */
 };
 /* Does the job. The caller must be process 1 of a pid namespace, and is confined afterwards. */
 int work_run(struct work *work, struct failure *failure);
 struct sums;
+struct tree;
+
+/* --- stage.c */
+
+void stage_announce(const struct work *work, enum pass_stage stage);
+/* Returns agentd's next decision, or STAGE_PREPARING after the timeout. */
+enum pass_stage stage_await(const struct work *work, int timeout_ms);
+
+/* --- work-send.c */
+
+int work_send(const struct work *work, struct failure *failure);
+/* Reports a pass that rsync has abandoned as one that has ended early. Returns 0. */
+int work_excuse_abandoned(const struct work *work, struct failure *failure);
 
 /* --- work-digest.c */
 
@@ -96,6 +126,15 @@ struct sums;
 [[nodiscard]] int work_sync_volume(struct failure *failure);
 /* Reports the digests of SANDBOX_VOLUME; that of the contents only with `sums`. */
 int work_digest(const struct work *work, struct sums *sums, struct failure *failure);
+/* Keeps the digests of a captured instant for a JOB_DIGEST. Returns -ESTALE without a `failure` if
+ * the sums are not those of the instant. */
+int work_digest_keep(const struct work *work, const struct tree *instant, struct sums *sums,
+		     struct failure *failure);
+#define DIGEST_SUFFIX ".digest"
+/* Does a JOB_DIGEST. */
+int work_digest_run(const struct work *work, struct failure *failure);
+/* Fails for a volume in which changes cannot be detected. */
+int work_refuse_memory(struct failure *failure);
 
 /* --- clone.c: both copy SANDBOX_SOURCE to SANDBOX_VOLUME */
 
@@ -211,11 +250,23 @@ int tar_import(const struct work *work, struct failure *failure);
 struct scan_entry {
 	const char *path; /* "." for the top directory, "./NAME" and so on below it */
 	struct stat st;
+	int parent; /* with `name`, it leads to the entry of a scan */
+	const char *name;
+	const char *extras; /* for the entry of an image: as from survey_describe(); else NULL */
+	size_t extras_size;
 };
 typedef int (*scan_fn)(const struct scan_entry *entry, void *userdata, struct failure *failure);
 /* Changes to the directory `top`, and visits it and its entries in the order of scan_compare().
  * Entries that vanish are left out. */
 int scan_tree(const char *top, scan_fn visit, void *userdata, struct failure *failure);
+/* A directory, or an image of one. */
+typedef int (*tree_fn)(const void *top, scan_fn visit, void *userdata, struct failure *failure);
+struct tree {
+	tree_fn walk;
+	const void *top;
+};
+int scan_walk(const void *top, scan_fn visit, void *userdata, struct failure *failure);
+#define TREE_AT(path) ((const struct tree){ scan_walk, (path) })
 /* Like strcmp(), but the entries of a directory follow it immediately. */
 int scan_compare(const char *a, const char *b);
 
@@ -245,8 +296,15 @@ struct survey {
 	char *largest_busy; /* the largest of them, or NULL */
 	struct failure obstacle; /* set if one of the entries cannot be copied */
 };
-/* `sums` may be NULL. */
-int survey_tree(const char *top, struct sums *sums, struct survey *survey, struct failure *failure);
+/* `sums` may be NULL. For an image, it returns -ESTALE without a `failure` if they are outdated. */
+int survey_tree(const struct tree *tree, struct sums *sums, struct survey *survey,
+		struct failure *failure);
+/* Appends the *extras* of an entry as its digest has them: the target of a link, the number of its
+ * copied attributes, and the name and value of each. Each text follows its size, and each number has
+ * 8 bytes. Sets `obstacle` for an attribute that cannot be copied. Returns 0 or a negative errno. */
+int survey_describe(const char *path, const struct stat *st, struct strbuf *extras,
+		    struct failure *obstacle);
+bool survey_is_copied(const char *attribute);
 /* Fails with the survey's obstacle, if it has one. */
 int survey_refuse(struct survey *survey, struct failure *failure);
 void survey_clear(struct survey *survey);
@@ -286,17 +344,25 @@ struct changes {
 	int64_t hole_bytes; /* the part of `size_bytes` that occupies no disk space */
 	bool first;	    /* there was no earlier pass */
 	bool follows;	    /* an earlier pass has succeeded */
-	bool unsynced;	    /* set by the caller: no sync follows the listing */
+	size_t entries;	    /* of the whole tree */
+	/* The caller sets the remaining fields. */
+	bool unsynced;		    /* no sync follows the listing */
+	bool is_trial;		    /* the last listing stays */
+	const struct spans *forced; /* inodes that count as changed, or NULL */
+	time_t begun_s;		    /* this field and the next are those of struct image */
+	uint64_t begun_usec;
 };
-/* Compares `top` with the listing `name` in the directory `state`, and replaces that listing with
+/* Compares the tree with the listing `name` in the directory `state`, and replaces that listing with
  * one in which the changes are pending. */
-int listing_compare(int state, const char *name, const char *top, struct changes *changes,
+int listing_compare(int state, const char *name, const struct tree *tree, struct changes *changes,
 		    struct failure *failure);
 /* An entry that the pass must send, as the listing has it. */
 struct change {
 	const char *path;
 	uint64_t device, inode;
-	time_t ctime_s;
+	struct timespec ctime;
+	uint64_t since_usec; /* the sums of the file were still true at this time; 0: not known */
+	bool absent;	     /* the receiver may lack this file at this path */
 	bool regular, empty;
 	bool linked;	 /* it has several names */
 	bool was_linked; /* it may have several on the receiver */

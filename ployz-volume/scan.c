@@ -82,7 +82,7 @@ static int scan_directory(struct scan *scan, int parent, const char *name)
 
 static int scan_entry(struct scan *scan, int parent, const char *name)
 {
-	struct scan_entry entry = { .path = scan->path };
+	struct scan_entry entry = { .path = scan->path, .parent = parent, .name = name };
 	int r;
 
 	if (strlen(scan->path) > SCAN_PATH_MAX)
@@ -111,6 +111,11 @@ int scan_tree(const char *top, scan_fn visit, void *userdata, struct failure *fa
 	if (chdir(top) < 0)
 		return fail_errno(failure, errno, "open the volume");
 	return scan_entry(&scan, AT_FDCWD, ".");
+}
+
+int scan_walk(const void *top, scan_fn visit, void *userdata, struct failure *failure)
+{
+	return scan_tree(top, visit, userdata, failure);
 }
 
 /* --- sets of inodes */

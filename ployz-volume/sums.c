@@ -1,7 +1,7 @@
 /* Keeps the sums of one side's files between the jobs of a copy, without holding them in memory.
  *
- * The store is one sparse file: the seed, a hash table of summaries by inode, and then the lists.
- * It needs no sync, because agentd forgets its name at a restart. */
+ * The store is one sparse file: the seed, a hash table of summaries by inode, and then the lists and
+ * layouts. It needs no sync, because agentd forgets its name at a restart. */
 #include <endian.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -10,7 +10,7 @@
 
 #include "ployz-volume/blocks.h"
 
-#define STORE_NAME "%s.sums"
+#define STORE_NAME "%s.blocks"
 #define GROUP_SLOTS 64 /* neighbouring inodes get neighbouring slots, and so share pages */
 #define GROUPS (1U << 18U)
 #define PROBES_MAX 64 /* a file that finds no slot is read whenever its sums are needed */
@@ -22,15 +22,6 @@
 #define TABLE_START ((int64_t)sizeof(uint64_t))
 #define LISTS_START (TABLE_START + (int64_t)GROUPS * GROUP_SLOTS * (int64_t)sizeof(struct summary))
 
-static int write_at(int fd, const void *bytes, size_t size, int64_t offset)
-{
-	const ssize_t written = pwrite(fd, bytes, size, offset);
-
-	if (written < 0)
-		return -errno;
-	return (size_t)written == size ? 0 : -ENOSPC;
-}
-
 /* --- the store */
 
 static int reset(struct sums *sums, uint64_t seed)
@@ -39,10 +30,31 @@ static int reset(struct sums *sums, uint64_t seed)
 	sums->end = LISTS_START;
 	if (ftruncate(sums->fd, 0) < 0)
 		return -errno;
-	return write_at(sums->fd, &seed, sizeof(seed), 0);
+	return place_bytes(sums->fd, (const char *)&seed, sizeof(seed), 0);
 }
 
-/* The lock shows listing_expire() that the store is in use. */
+static int set_lock(const struct sums *sums, short type)
+{
+	return fcntl(sums->fd, F_OFD_SETLKW, &(struct flock){ .l_type = type });
+}
+
+int sums_lock(const struct sums *sums)
+{
+	uint64_t seed = 0;
+	struct stat st;
+
+	if (set_lock(sums, F_WRLCK) < 0 || fstat(sums->fd, &st) < 0 ||
+	    pread(sums->fd, &seed, sizeof(seed), 0) < 0)
+		return -errno;
+	return st.st_nlink && seed == sums->seed ? 0 : -ESTALE;
+}
+
+void sums_unlock(const struct sums *sums)
+{
+	set_lock(sums, F_UNLCK);
+}
+
+/* The flock() shows listing_expire() that the store is in use. */
 int sums_open(struct sums *sums, int state, const char *listing, bool create)
 {
 	_cleanup_free_ char *name = listing ? xasprintf(STORE_NAME, listing) : xstrdup(".");
@@ -54,7 +66,7 @@ int sums_open(struct sums *sums, int state, const char *listing, bool create)
 		openat(state, name, O_RDWR | O_CLOEXEC | (create ? flags : 0), S_IRUSR | S_IWUSR);
 	if (sums->fd < 0)
 		return errno == ENOENT && !create ? 0 : -errno;
-	if (flock(sums->fd, LOCK_SH) < 0 || fstat(sums->fd, &st) < 0 ||
+	if (flock(sums->fd, LOCK_SH) < 0 || set_lock(sums, F_WRLCK) < 0 || fstat(sums->fd, &st) < 0 ||
 	    pread(sums->fd, &sums->seed, sizeof(sums->seed), 0) < 0)
 		return -errno;
 	sums->end = MAX2(st.st_size, LISTS_START);
@@ -135,7 +147,7 @@ int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct su
 	return offset < 0 ? (int)offset : 0;
 }
 
-int sums_put(const struct sums *sums, const struct summary *summary)
+static int put(const struct sums *sums, const struct summary *summary, bool keeps_list)
 {
 	struct summary old;
 	const int64_t offset = find_slot(sums, summary->device, summary->inode, &old);
@@ -143,29 +155,66 @@ int sums_put(const struct sums *sums, const struct summary *summary)
 	if (offset <= 0)
 		return (int)offset;
 	/* A file system that cannot free the old list only needs more space. */
-	if (old.count > SUMS_BUFFERED && old.offset != summary->offset)
+	if (old.count > SUMS_BUFFERED && old.offset != summary->offset && !keeps_list)
 		fallocate(sums->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, old.offset,
 			  old.count * (int64_t)sizeof(struct sum));
-	return write_at(sums->fd, summary, sizeof(*summary), offset);
+	return place_bytes(sums->fd, (const char *)summary, sizeof(*summary), offset);
 }
 
-int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret)
+int sums_put(const struct sums *sums, const struct summary *summary)
 {
-	_cleanup_close_ int fd = -1;
-	struct sums_writer writer;
-	struct stat opened;
-	int r = sums_get(sums, st->st_dev, st->st_ino, ret);
+	return put(sums, summary, false);
+}
 
-	if (r < 0 || (ret->ctime.tv_sec == st->st_ctim.tv_sec &&
-		      ret->ctime.tv_nsec == st->st_ctim.tv_nsec && ret->offset))
-		return r;
-	fd = extent_open(path, O_RDONLY, &opened);
-	if (fd < 0)
-		return fd;
-	sums_write(&writer, sums);
-	r = extent_read(&(struct extent){ fd, sums->seed, 0, opened.st_size, sums_add_block,
-					  &writer, sums->uncached });
-	return r < 0 ? r : sums_finish(&writer, &opened, ret);
+int sums_withdraw(const struct sums *sums, const struct stat *st)
+{
+	return put(sums, &(struct summary){ .device = st->st_dev, .inode = st->st_ino }, true);
+}
+
+bool sums_are_current(const struct summary *summary, const struct stat *st)
+{
+	return summary->offset && time_equal(summary->ctime, st->st_ctim);
+}
+
+int sums_get_layout(const struct sums *sums, const struct summary *summary, struct layout *ret)
+{
+	const size_t size = summary->layout_count * sizeof(*ret->items);
+	ssize_t got = 0;
+
+	*ret = (struct layout){ xmalloc(size + 1), summary->layout_count, summary->size,
+				summary->mark_usec };
+	got = pread(sums->fd, ret->items, size, summary->layout_offset);
+	if (got < 0)
+		return -errno;
+	return (size_t)got == size ? 0 : -EIO;
+}
+
+int64_t sums_reserve(struct sums *sums, int64_t size)
+{
+	if (ftruncate(sums->fd, sums->end + size) < 0)
+		return -errno;
+	sums->end += size;
+	return sums->end - size;
+}
+
+/* The stored summary has no mark, so nothing reads its layout meanwhile. */
+int sums_put_layout(struct sums *sums, struct summary *summary, const struct layout *layout)
+{
+	const size_t count = layout->mark_usec ? layout->count : 0;
+
+	if (count > summary->layout_room) {
+		summary->layout_room = (uint32_t)(2 * count);
+		summary->layout_offset =
+			sums_reserve(sums, (int64_t)(summary->layout_room * sizeof(*layout->items)));
+	}
+	if (summary->layout_offset < 0)
+		return (int)summary->layout_offset;
+	summary->layout_count = (uint32_t)count;
+	summary->size = layout->size;
+	summary->mark_usec = layout->mark_usec;
+	return place_bytes(sums->fd, (const char *)layout->items, count * sizeof(*layout->items),
+			   summary->layout_offset)
+		       ?: sums_put(sums, summary);
 }
 
 int sums_exempt(const struct sums *sums, const struct stat *st)
@@ -184,90 +233,4 @@ void sums_await_tick(void)
 	clock_getres(CLOCK_REALTIME_COARSE, &tick);
 	tick.tv_nsec *= 2;
 	nanosleep(&tick, NULL);
-}
-
-/* --- lists */
-
-void sums_read(struct sums_reader *reader, int fd, int64_t offset, int64_t count)
-{
-	reader->fd = fd;
-	reader->offset = offset;
-	reader->left = count;
-	reader->next = reader->held = 0;
-	reader->error = 0;
-}
-
-static void fill(struct sums_reader *reader)
-{
-	const size_t count = (size_t)MIN2(reader->left, (int64_t)SUMS_BUFFERED);
-	const size_t size = count * sizeof(struct sum);
-	const ssize_t got = pread(reader->fd, reader->buffer, size, reader->offset);
-
-	if (got != (ssize_t)size) {
-		reader->error = got < 0 ? -errno : -EIO;
-		reader->left = 0;
-		return;
-	}
-	reader->offset += got;
-	reader->left -= (int64_t)count;
-	reader->next = 0;
-	reader->held = count;
-}
-
-const struct sum *sums_next(struct sums_reader *reader, uint64_t limit)
-{
-	if (reader->next == reader->held && reader->left)
-		fill(reader);
-	if (reader->next == reader->held || le64toh(reader->buffer[reader->next].index) >= limit)
-		return NULL;
-	return &reader->buffer[reader->next++];
-}
-
-void sums_write(struct sums_writer *writer, struct sums *sums)
-{
-	writer->sums = sums;
-	writer->count = 0;
-	writer->held = 0;
-	writer->error = 0;
-	XXH3_128bits_reset_withSeed(sums->state, sums->seed);
-}
-
-static void flush(struct sums_writer *writer)
-{
-	struct sums *sums = writer->sums;
-	const size_t size = writer->held * sizeof(struct sum);
-
-	XXH3_128bits_update(sums->state, writer->buffer, size);
-	if (size && !writer->error)
-		writer->error = write_at(sums->fd, writer->buffer, size, sums->end);
-	sums->end += (int64_t)size;
-	writer->held = 0;
-}
-
-void sums_add(struct sums_writer *writer, const struct sum *sum)
-{
-	writer->buffer[writer->held++] = *sum;
-	writer->count++;
-	if (writer->held == SUMS_BUFFERED)
-		flush(writer);
-}
-
-int sums_add_block(const struct block *block, void *writer)
-{
-	sums_add(writer, &(struct sum){ htole64(block->index), block->hash });
-	return ((const struct sums_writer *)writer)->error;
-}
-
-int sums_finish(struct sums_writer *writer, const struct stat *st, struct summary *summary)
-{
-	const struct sums *sums = writer->sums;
-
-	flush(writer);
-	summary->device = st->st_dev;
-	summary->inode = st->st_ino;
-	summary->ctime = st->st_ctim;
-	summary->digest = hash_from(XXH3_128bits_digest(sums->state));
-	summary->count = writer->count;
-	summary->offset = sums->end - writer->count * (int64_t)sizeof(struct sum);
-	return writer->error < 0 ? writer->error : sums_put(sums, summary);
 }

@@ -28,7 +28,6 @@ struct surveying {
 	struct survey *survey;
 	struct inodes *linked; /* each with the position of its first name */
 	int64_t position;
-	char buffer[XATTR_SIZE_MAX];
 };
 
 static bool matches(const char *const *patterns, const char *name)
@@ -41,6 +40,11 @@ static bool matches(const char *const *patterns, const char *name)
 bool survey_is_local(const char *attribute)
 {
 	return matches(local, attribute);
+}
+
+bool survey_is_copied(const char *attribute)
+{
+	return matches(copied, attribute);
 }
 
 static void hash_number(struct surveying *s, int64_t number)
@@ -61,8 +65,21 @@ static int by_name(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
+static void add_number(struct strbuf *extras, size_t number)
+{
+	strbuf_add(extras, &(uint64_t){ htole64(number) }, sizeof(uint64_t));
+}
+
+static void add_bytes(struct strbuf *extras, const char *bytes, size_t size)
+{
+	add_number(extras, size);
+	strbuf_add(extras, bytes, size);
+}
+
+static char buffer[XATTR_SIZE_MAX];
+
 /* Returns 0 or a negative errno. */
-static int hash_attributes(struct surveying *s, const char *path)
+static int add_attributes(const char *path, struct strbuf *extras, struct failure *obstacle)
 {
 	_cleanup_(strv_freep) char **names = NULL;
 	/* Asking for the size first spares the kernel a large buffer for most files. */
@@ -70,34 +87,49 @@ static int hash_attributes(struct surveying *s, const char *path)
 	size_t count = 0;
 
 	if (size > 0)
-		size = llistxattr(path, s->buffer, sizeof(s->buffer));
+		size = llistxattr(path, buffer, sizeof(buffer));
 	if (size < 0 && errno != EOPNOTSUPP)
 		return -errno;
-	for (const char *name = s->buffer; name - s->buffer < size; name += strlen(name) + 1)
+	for (const char *name = buffer; name - buffer < size; name += strlen(name) + 1)
 		if (matches(copied, name))
 			strv_add(&names, &count, xstrdup(name));
-		else if (!matches(local, name) && !failure_is_set(&s->survey->obstacle))
-			failure_set(&s->survey->obstacle, FAILURE_REFUSED,
+		else if (!matches(local, name) && !failure_is_set(obstacle))
+			failure_set(obstacle, FAILURE_REFUSED,
 				    "remove the attribute with `setfattr -x`",
 				    "cannot copy %s: its extended attribute %s needs CAP_SYS_ADMIN",
 				    path, name);
 	if (count)
 		qsort(names, count, sizeof(*names), by_name);
-	hash_number(s, (int64_t)count);
+	add_number(extras, count);
 	for (size_t i = 0; i < count; i++) {
-		size = lgetxattr(path, names[i], s->buffer, sizeof(s->buffer));
+		size = lgetxattr(path, names[i], buffer, sizeof(buffer));
 		if (size < 0)
 			return -errno;
-		hash_bytes(s, names[i], strlen(names[i]));
-		hash_bytes(s, s->buffer, (size_t)size);
+		add_bytes(extras, names[i], strlen(names[i]));
+		add_bytes(extras, buffer, (size_t)size);
 	}
 	return 0;
+}
+
+int survey_describe(const char *path, const struct stat *st, struct strbuf *extras,
+		    struct failure *obstacle)
+{
+	if (S_ISLNK(st->st_mode)) {
+		ssize_t size = readlink(path, buffer, sizeof(buffer));
+
+		if (size < 0)
+			return errno == EINVAL ? -ENOENT : -errno; /* EINVAL: it was replaced */
+		add_bytes(extras, buffer, (size_t)size);
+	}
+	return add_attributes(path, extras, obstacle);
 }
 
 /* Returns 0 or a negative errno. */
 static int hash_entry(struct surveying *s, const struct scan_entry *entry, int64_t first_name)
 {
+	_cleanup_(strbuf_clear) struct strbuf extras = STRBUF_INIT;
 	const struct stat *st = &entry->st;
+	int r = 0;
 
 	hash_bytes(s, entry->path, strlen(entry->path));
 	hash_number(s, st->st_mode);
@@ -110,24 +142,26 @@ static int hash_entry(struct surveying *s, const struct scan_entry *entry, int64
 		hash_number(s, st->st_size);
 	if (S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode))
 		hash_number(s, (int64_t)st->st_rdev);
-	if (S_ISLNK(st->st_mode)) {
-		ssize_t size = readlink(entry->path, s->buffer, sizeof(s->buffer));
-
-		if (size < 0)
-			return errno == EINVAL ? -ENOENT : -errno; /* EINVAL: it was replaced */
-		hash_bytes(s, s->buffer, (size_t)size);
-	}
-	return hash_attributes(s, entry->path);
+	if (entry->extras)
+		strbuf_add(&extras, entry->extras, entry->extras_size);
+	else
+		r = survey_describe(entry->path, st, &extras, &s->survey->obstacle);
+	if (r == 0)
+		crypto_generichash_update(&s->hash, (const unsigned char *)extras.text, extras.size);
+	return r;
 }
 
 /* The sizes and names of the files are in the other digest. Returns 0 or a negative errno. */
 static int hash_contents(struct surveying *s, const struct scan_entry *entry)
 {
 	struct summary summary;
-	int r = sums_refresh(s->sums, entry->path, &entry->st, &summary);
+	int r = entry->extras ? sums_get(s->sums, entry->st.st_dev, entry->st.st_ino, &summary)
+			      : sums_refresh(s->sums, entry->path, &entry->st, &summary);
 
 	if (r < 0)
 		return r;
+	if (entry->extras && !sums_are_current(&summary, &entry->st))
+		return -ESTALE;
 	crypto_generichash_update(&s->contents, summary.digest.bytes, sizeof(summary.digest));
 	if (!s->survey->suspect && !hash_equal(&summary.digest, &summary.expected))
 		s->survey->suspect = xstrdup(entry->path);
@@ -180,6 +214,8 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 		note_busy(s, entry);
 		r = s->sums ? hash_contents(s, entry) : 0;
 	}
+	if (r == -ESTALE && entry->extras)
+		return r;
 	if (r < 0 && r != -ENODATA && !verdict_is_race(-r))
 		return fail_errno(failure, -r, "read %s", entry->path);
 	return 0;
@@ -193,7 +229,8 @@ static void finish(crypto_generichash_state *state, char text[DIGEST_TEXT_SIZE])
 	sodium_bin2hex(text, DIGEST_TEXT_SIZE, digest, sizeof(digest));
 }
 
-int survey_tree(const char *top, struct sums *sums, struct survey *survey, struct failure *failure)
+int survey_tree(const struct tree *tree, struct sums *sums, struct survey *survey,
+		struct failure *failure)
 {
 	struct surveying s = { .survey = survey, .sums = sums, .begun = time(NULL) };
 	int r;
@@ -201,7 +238,7 @@ int survey_tree(const char *top, struct sums *sums, struct survey *survey, struc
 	crypto_prepare();
 	crypto_generichash_init(&s.hash, NULL, 0, DIGEST_BYTES);
 	crypto_generichash_init(&s.contents, NULL, 0, DIGEST_BYTES);
-	r = scan_tree(top, visit, &s, failure);
+	r = tree->walk(tree->top, visit, &s, failure);
 	inodes_free(s.linked);
 	finish(&s.hash, survey->digest);
 	if (sums)

@@ -7,7 +7,7 @@
 #include <sys/vfs.h>
 
 #include "lib/daemon/disk.h"
-#include "ployz-volume/blocks.h"
+#include "ployz-volume/tracking.h"
 
 /* The first version of XFS's geometry, whose header is not among those of the kernel. */
 struct xfs_geometry {
@@ -31,21 +31,6 @@ static bool has_reflinks(void)
 		(geometry.flags & XFS_HAS_REFLINK));
 }
 
-/* Without writeback, a write through a memory mapping does not change a file's ctime. */
-static int refuse_memory(struct failure *failure)
-{
-	struct statfs fs;
-
-	if (statfs(SANDBOX_VOLUME, &fs) < 0)
-		return fail_errno(failure, errno, "examine the volume's file system");
-	if (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC)
-		return failure_set(failure, FAILURE_REFUSED,
-				   "keep the data directory of the container engine on a disk",
-				   "the volume is on a tmpfs, where changes cannot "
-				   "be detected");
-	return 0;
-}
-
 /* Waits until an earlier job has stopped writing to the volume. The lock lasts until the exit. */
 static int lock_volume(struct failure *failure)
 {
@@ -64,10 +49,13 @@ static int run_check(_unused_ const struct work *work, struct failure *failure)
 static int run_measure(const struct work *work, struct failure *failure)
 {
 	_cleanup_(survey_clear) struct survey survey = { 0 };
-	int r = survey_tree(SANDBOX_VOLUME, NULL, &survey, failure);
+	int r = survey_tree(&TREE_AT(SANDBOX_VOLUME), NULL, &survey, failure);
 
 	if (r < 0)
 		return r;
+	/* No freeze reads the busy files of a tracked volume, so no sample is taken from them. */
+	if (work->report->tracking == TRACKING_ON)
+		free(steal(survey.largest_busy));
 	work->report->read_ms = forecast_read_ms(&survey);
 	work->report->total_bytes = survey.disk_bytes;
 	work->report->files = survey.files;
@@ -76,7 +64,7 @@ static int run_measure(const struct work *work, struct failure *failure)
 	r = survey_refuse(&survey, failure);
 	if (r < 0)
 		return r;
-	r = refuse_memory(failure);
+	r = work_refuse_memory(failure);
 	work->report->in_memory = r < 0 && failure->code == FAILURE_REFUSED;
 	return r;
 }
@@ -110,58 +98,6 @@ static int run_sync(_unused_ const struct work *work, struct failure *failure)
 	return 0;
 }
 
-static int excuse_abandoned(const struct work *work, struct failure *failure)
-{
-	work->report->ended_early = true;
-	log_notice("a pass has ended early: %s", failure->message);
-	failure_clear(failure);
-	return 0;
-}
-
-/* A listing of an earlier refresh is useless without its sums, because the digest would have to
- * read all files during the freeze. */
-static int check_listing(const struct work *work, struct failure *failure)
-{
-	if (!work->job->continues || sums_exist(work->state, work->job->listing))
-		return 0;
-	return listing_forget(work->state, work->job->listing, failure);
-}
-
-static int sync_source(const struct work *work, struct failure *failure)
-{
-	const uint64_t begun_usec = boot_now_usec();
-	const int r = work_sync_volume(failure);
-
-	work->report->waited_usec += boot_now_usec() - begun_usec;
-	return r;
-}
-
-/* The sync lies between the listing and the copy. It write-protects every mapped page, so each
- * write either precedes the copy or sets a ctime that differs from the listed one. */
-static int run_send(const struct work *work, struct failure *failure)
-{
-	_cleanup_(changes_clear) struct changes changes = { .unsynced = work->job->frozen };
-	const struct volume_job *job = work->job;
-	int r = refuse_memory(failure);
-
-	if (r == 0)
-		r = check_listing(work, failure);
-	if (r == 0)
-		r = listing_compare(work->state, job->listing, SANDBOX_VOLUME, &changes, failure);
-	work->report->total_bytes = changes.size_bytes - changes.hole_bytes;
-	work->report->files = changes.files;
-	if (r == 0 && !job->frozen)
-		r = sync_source(work, failure);
-	if (r == 0)
-		r = blocks_send(work, &changes, failure);
-	if (r == 0)
-		r = rsync_send(work, &changes, failure);
-	/* The listing stays pending, so the next pass repeats all of this one. */
-	if (r == VERDICT_ABANDONED && !job->final)
-		return excuse_abandoned(work, failure);
-	return r < 0 ? r : listing_commit(&changes, failure);
-}
-
 static int run_receive(const struct work *work, struct failure *failure)
 {
 	_cleanup_(reception_freep) struct reception *reception = NULL;
@@ -169,26 +105,15 @@ static int run_receive(const struct work *work, struct failure *failure)
 
 	if (r == 0)
 		r = blocks_receive(work, &reception, failure);
-	if (r == 0)
+	if (r == 0 && reception_needs_rsync(reception))
 		r = rsync_receive(work, failure);
 	if (r == VERDICT_ABANDONED && !reception_is_final(reception))
-		r = excuse_abandoned(work, failure);
+		r = work_excuse_abandoned(work, failure);
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
 	if (r == 0)
 		r = work_sync_volume(failure);
 	return r == 0 ? blocks_settle(reception, failure) : r;
-}
-
-static int run_digest(const struct work *work, struct failure *failure)
-{
-	_cleanup_(sums_close) struct sums sums = SUMS_INIT;
-	const char *listing = work->job->listing;
-	int r = listing ? sums_open(&sums, work->state, listing, false) : 0;
-
-	if (r < 0)
-		return fail_errno(failure, -r, "read the sums of the volume");
-	return work_digest(work, sums.fd < 0 ? NULL : &sums, failure);
 }
 
 static int run_copy(const struct work *work, struct failure *failure)
@@ -210,8 +135,13 @@ static int run_import(const struct work *work, struct failure *failure)
 
 static int run_forget(const struct work *work, struct failure *failure)
 {
+	_cleanup_free_ char *audit = xasprintf("%s" AUDIT_SUFFIX, work->job->listing);
+	_cleanup_free_ char *digest = xasprintf("%s" DIGEST_SUFFIX, work->job->listing);
 	int r = sums_forget(work->state, work->job->listing);
 
+	/* These two are of no use without the sums, and expire if they stay. */
+	unlinkat(work->state, audit, 0);
+	unlinkat(work->state, digest, 0);
 	if (r < 0)
 		return fail_errno(failure, -r, "remove the sums of listing %s", work->job->listing);
 	return listing_forget(work->state, work->job->listing, failure);
@@ -260,17 +190,26 @@ static void report_access(const char *path, struct report *report)
 			 st.st_mode & ALLPERMS);
 }
 
-enum { PATH = 1, WRITES = 2, SOURCE = 4, LISTING = 8, STREAM = 16, RSYNC = 32, NAME = 64 };
+enum {
+	PATH = 1,
+	WRITES = 2,
+	SOURCE = 4,
+	LISTING = 8,
+	STREAM = 16,
+	RSYNC = 32,
+	NAME = 64,
+	DEVICE = 128,
+};
 
 static const struct {
 	int (*run)(const struct work *work, struct failure *failure);
 	unsigned needs;
 } kinds[] = {
 	[JOB_CHECK] = { run_check, RSYNC },
-	[JOB_MEASURE] = { run_measure, PATH },
-	[JOB_SEND] = { run_send, PATH | LISTING | STREAM | RSYNC },
+	[JOB_MEASURE] = { run_measure, PATH | DEVICE },
+	[JOB_SEND] = { work_send, PATH | LISTING | STREAM | RSYNC },
 	[JOB_RECEIVE] = { run_receive, PATH | WRITES | STREAM | RSYNC },
-	[JOB_DIGEST] = { run_digest, PATH },
+	[JOB_DIGEST] = { work_digest_run, PATH },
 	[JOB_COPY] = { run_copy, PATH | WRITES | SOURCE },
 	[JOB_FORGET] = { run_forget, LISTING },
 	[JOB_REFLINK] = { run_reflink, PATH | WRITES | SOURCE },
@@ -280,6 +219,8 @@ static const struct {
 	[JOB_DISK] = { run_disk, PATH },
 	[JOB_SWAP] = { partial_swap, PATH | WRITES | NAME },
 	[JOB_SYNC] = { run_sync, PATH },
+	[JOB_TRACK] = { tracker_run, PATH | WRITES | DEVICE },
+	[JOB_AUDIT] = { auditor_run, PATH | LISTING | DEVICE },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },
@@ -305,7 +246,7 @@ static const char *missing(const struct work *work, unsigned needs)
 	if (((needs & LISTING) || job->listing) && !is_file_name(job->listing))
 		return "a file name for its listing";
 	if (((needs & NAME) && !is_file_name(job->name)) ||
-	    (job->kind == JOB_STREAM_FORGET && job->name && !is_file_name(job->name)) ||
+	    ((job->kind == JOB_STREAM_FORGET || job->kind == JOB_AUDIT) && job->name && !is_file_name(job->name)) ||
 	    (job->standby && !is_file_name(job->standby)) ||
 	    ((job->kind == JOB_SNAPSHOT || job->kind == JOB_SWAP) && !is_file_name(job->source)))
 		return "the name of a subvolume";
@@ -327,6 +268,8 @@ int work_run(struct work *work, struct failure *failure)
 		.basis = job->kind == JOB_RECEIVE ? job->source : NULL,
 		.rsync = needs & RSYNC ? work->config->rsync : NULL,
 	};
+	static struct device device;
+	static struct pace pace = { .device = &device };
 
 	if (lacks)
 		return failure_set(failure, FAILURE_INVALID, NULL, "cannot run job %s: it needs %s",
@@ -347,5 +290,11 @@ int work_run(struct work *work, struct failure *failure)
 	if (work->state < 0)
 		return fail_errno(failure, errno, "open %s", work->config->state);
 	listing_expire(work->state);
+	if ((needs & DEVICE) || ((needs & PATH) && job->tracked)) {
+		work->report->tracking = device_open(&device, job->path, work->state);
+		work->device = &device;
+		pace.waited_usec = &work->report->waited_usec;
+		work->pace = device.counters < 0 ? NULL : &pace;
+	}
 	return sandbox_enter(&sandbox, failure) ?: kinds[job->kind].run(work, failure);
 }

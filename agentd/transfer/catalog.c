@@ -181,6 +181,9 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy, bool is
 		copy->reflink = step->reflink;
 		copy->read_ms = step->read_ms;
 		copy->in_memory = step->in_memory;
+		copy->tracking = step->tracking == TRACKING_ON && trackers_are_off(catalog->agentd)
+					 ? TRACKING_MISSED
+					 : step->tracking;
 	}
 	if (step->state == VOLUME_STEP_FAILED && !copy->error)
 		copy->error = xstrdup(step->reason);
@@ -234,6 +237,7 @@ static bool try_answer(struct catalog *catalog)
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;
+	listed->takes_instants = true;
 	listed->superseded_bytes = copies_superseded_bytes(catalog->agentd->copies);
 	if (check)
 		take_check(listed, check, catalog->agentd);

@@ -3,19 +3,21 @@
  *
  * agentd keeps the names of the listings only in its memory, because after a power failure neither
  * the helper's files nor the ctimes of a volume are reliable. The next refreshes then compare every
- * file. */
+ * file.
+ *
+ * Every file is read on both sides once a day, to find silent damage. For a tracked volume that is
+ * an audit, which runs beside the refreshes. The next refresh of each listing takes its result. */
 #include "agentd/agentd.h"
 #include "agentd/transfer/transfer.h"
 
-/* After this time, a refresh reads every file on both sides, and so finds silent damage. The helper
- * removes the listings that are a day old. */
-#define TRUST_USEC (23 * 3600 * 1000000ULL)
 #define KEPT_MAX 2 /* for the standby, and for the one that it has superseded */
 
 struct kept_listing {
 	char *listing;
 	char *pair;			/* names the volume and the standby's machine */
-	uint64_t read_usec, ended_usec; /* wall clock: the last full read, and the last refresh */
+	char *path;			/* of the files that it describes */
+	bool is_source;
+	struct trust trust;
 };
 
 static void kept_free(void *p)
@@ -24,6 +26,7 @@ static void kept_free(void *p)
 
 	free(kept->listing);
 	free(kept->pair);
+	free(kept->path);
 	free(kept);
 }
 
@@ -49,7 +52,8 @@ static void drop_old(struct agentd *agentd)
 	for (struct map_item *i = NULL; (i = map_next(&agentd->transfers.listings, i));) {
 		const struct kept_listing *kept = i->value;
 
-		if (now_usec < kept->ended_usec || now_usec - kept->read_usec > TRUST_USEC)
+		if (!trust_lasts(&kept->trust, now_usec, false) ||
+		    (kept->is_source && kept->trust.read_usec <= agentd->transfers.missed_usec))
 			drop(agentd, i->key);
 	}
 }
@@ -66,7 +70,7 @@ static void drop_surplus(struct agentd *agentd, const char *pair)
 		if (!streq(kept->pair, pair))
 			continue;
 		count++;
-		if (!oldest || kept->ended_usec < oldest->ended_usec) {
+		if (!oldest || kept->trust.ended_usec < oldest->trust.ended_usec) {
 			oldest = kept;
 			key = i->key;
 		}
@@ -95,20 +99,94 @@ uint64_t listings_take(struct transfer *transfer, const char *deploy, const char
 {
 	_cleanup_free_ char *key = deploy ? key_of(transfer, deploy, name) : NULL;
 	struct kept_listing *kept = NULL;
+	const bool is_exported =
+		transfer->send ? transfer->send->ticket.exported : transfer->order->exported;
 	uint64_t ended_usec = 0;
 
 	drop_old(transfer->agentd);
+	kept = key ? map_get(&transfer->agentd->transfers.listings, key) : NULL;
+	if (kept && !trust_lasts(&kept->trust, time_now_usec(), is_exported))
+		drop(transfer->agentd, key);
 	kept = key ? map_remove(&transfer->agentd->transfers.listings, key) : NULL;
 	if (!kept)
 		return 0;
 	free(transfer->listing);
 	transfer->listing = steal(kept->listing);
-	transfer->listing_usec = kept->read_usec;
+	transfer->listing_usec = kept->trust.read_usec;
 	transfer->continues = xstrdup(deploy);
-	ended_usec = kept->ended_usec;
+	ended_usec = kept->trust.ended_usec;
 	kept_free(kept);
 	return ended_usec;
 }
+
+/* --- audits */
+
+struct audit_job {
+	char *path;
+	struct job *job;
+};
+
+static void audit_free(void *p)
+{
+	struct audit_job *audit = p;
+
+	job_cancel(audit->job);
+	free(audit->path);
+	free(audit);
+}
+
+static void on_audited(const struct volume_step *step, void *userdata)
+{
+	struct audit_job *audit = userdata;
+
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	if (step->state == VOLUME_STEP_FAILED)
+		log_warning("cannot audit %s: %s; continuing after the next refresh", audit->path,
+			    step->reason);
+	audit->job = NULL;
+}
+
+static bool is_audited(struct transfers *transfers, const char *listing)
+{
+	for (struct map_item *i = NULL; (i = map_next(&transfers->audits, i));)
+		if (!((const struct audit_job *)i->value)->job)
+			audit_free(map_remove(&transfers->audits, i->key));
+	return listing && map_get(&transfers->audits, listing);
+}
+
+/* Returns the other listing (borrowed) that describes the same files for the same standby, or NULL.
+ */
+static char *twin_of(const struct agentd *agentd, const struct kept_listing *kept)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->transfers.listings, i));) {
+		const struct kept_listing *other = i->value;
+
+		if (other != kept && streq(other->pair, kept->pair) && streq(other->path, kept->path))
+			return other->listing;
+	}
+	return NULL;
+}
+
+static void begin_audit(struct agentd *agentd, const struct kept_listing *kept)
+{
+	const struct volume_job job = { .kind = JOB_AUDIT,
+					.path = kept->path,
+					.listing = kept->listing,
+					.name = twin_of(agentd, kept),
+					.standby = kept->is_source ? NULL : agentd->config->daemon.machine };
+	struct audit_job *audit = NULL;
+
+	if (!kept->trust.is_tracked ||
+	    time_now_usec() - kept->trust.read_usec < agentd->config->audit_interval ||
+	    is_audited(&agentd->transfers, job.listing) || is_audited(&agentd->transfers, job.name))
+		return;
+	audit = xmalloc(sizeof(*audit));
+	*audit = (struct audit_job){ xstrdup(kept->path), job_start(agentd, &job, -1, on_audited, audit) };
+	map_put(&agentd->transfers.audits, kept->listing, audit);
+}
+
+/* --- the end of a refresh */
 
 void listings_keep(struct transfer *transfer, const char *standby)
 {
@@ -122,15 +200,27 @@ void listings_keep(struct transfer *transfer, const char *standby)
 		return;
 	pair = xasprintf("%s %s %s", transfer->ns, transfer->order->volume, standby);
 	kept = xmalloc(sizeof(*kept));
-	*kept = (struct kept_listing){ transfer->listing, xstrdup(pair), transfer->listing_usec,
-				       time_now_usec() };
+	*kept = (struct kept_listing){
+		transfer->listing, xstrdup(pair), xstrdup(transfer->path), transfer->send != NULL,
+		{ transfer->listing_usec, time_now_usec(), transfer->is_tracked }
+	};
 	transfer->listing = NULL;
 	map_put(&agentd->transfers.listings, key, kept);
 	drop_old(agentd);
 	drop_surplus(agentd, pair);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->transfers.listings, i));)
+		if (streq(((const struct kept_listing *)i->value)->pair, pair))
+			begin_audit(agentd, i->value);
+}
+
+void listings_distrust(struct agentd *agentd)
+{
+	agentd->transfers.missed_usec = time_now_usec();
+	drop_old(agentd);
 }
 
 void listings_clear(struct transfers *transfers)
 {
 	map_clear(&transfers->listings, kept_free);
+	map_clear(&transfers->audits, audit_free);
 }

@@ -57,6 +57,8 @@ static void on_swapped(const struct volume_step *step, void *userdata)
 			    transfer->original, step->reason);
 	if (step->suspect)
 		log_notice("comparing all files of %s: %s", transfer->original, step->suspect);
+	if (step->audited)
+		transfer->listing_usec = (uint64_t)step->audited;
 	if (transfer->continues && (step->state == VOLUME_STEP_FAILED || step->suspect)) {
 		listings_forget(transfer->agentd, transfer->listing);
 		listings_begin(transfer);

@@ -3,15 +3,34 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-static void on_pass(const struct volume_step *step, void *userdata)
+static void report_miss(struct transfer *transfer, const char *file)
+{
+	_cleanup_free_ char *what =
+		xasprintf("an audit has found a change of %s in volume %s/%s", file, transfer->ns,
+			  transfer->order->volume);
+
+	trackers_missed(transfer->agentd, what, transfer->listing_usec, transfer->send->bytes);
+}
+
+static void on_pass(const struct volume_step *answer, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	struct volume_step step = *answer;
 
-	if (step->state == VOLUME_STEP_DONE) {
+	instants_take_step(transfer, &step);
+	transfer->has_trusted |= step.trusted;
+	if (step.missed)
+		report_miss(transfer, step.missed);
+	else if (step.audited)
+		transfer->listing_usec = (uint64_t)step.audited;
+	if (step.state == VOLUME_STEP_DONE) {
 		transfer->passes++;
-		transfer->complete = transfer->send ? transfer->send->final : !step->ended_early;
+		transfer->complete = transfer->send ? transfer->send->final || step.stage == STAGE_THAWED
+						    : !step.ended_early;
 	}
-	transfer_step(transfer, step);
+	if (transfer->send && transfer->send->tracked && trackers_are_off(transfer->agentd))
+		step.tracking = TRACKING_MISSED;
+	transfer_step(transfer, &step);
 }
 
 /* --- the target */
@@ -25,7 +44,8 @@ static void on_admitted(int fd, void *userdata)
 				  .listing = transfer->listing,
 				  .pass = transfer->passes + 1,
 				  .partial = transfer->original && !transfer->passes,
-				  .standby = transfer_standby(transfer) };
+				  .standby = transfer_standby(transfer),
+				  .tracked = transfer->order->tracked };
 
 	if (transfer->native) {
 		job = transfer_pool_job(transfer, JOB_STREAM_RECEIVE);
@@ -33,6 +53,7 @@ static void on_admitted(int fd, void *userdata)
 	}
 	transfer_begin(transfer, TASK_RECEIVE);
 	transfer->complete = false;
+	transfer->is_tracked = job.tracked;
 	transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
 }
 
@@ -52,6 +73,7 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	ticket.basis = transfer->source;
 	ticket.standby = xstrdup(transfer_standby(transfer));
 	ticket.keeps = transfer_keeps_listing(transfer);
+	ticket.exported = transfer->order->exported;
 	ticket.continues = xstrdup(transfer->continues);
 	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE,
 						       .ticket = &ticket,
@@ -114,7 +136,9 @@ static void on_connected(int fd, void *userdata)
 				  .continues = transfer->continues,
 				  .final = transfer->send->final,
 				  .local = transfer->send->local,
-				  .frozen = transfer->freeze };
+				  .frozen = transfer->freeze,
+				  .tracked = transfer->is_tracked,
+				  .instant = transfer->send->instant && transfer->stage != STAGE_LAPSED };
 
 	if (transfer->native)
 		job = transfer_pool_job(transfer, JOB_STREAM_SEND);
@@ -127,13 +151,23 @@ static void on_connected(int fd, void *userdata)
 		transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
 }
 
-static void connect_target(struct transfer *transfer)
+static void dial_target(struct transfer *transfer)
 {
 	int r = dial_new(transfer->agentd, &transfer->send->ticket, on_connected, transfer,
 			 &transfer->dial);
 
 	if (r < 0)
 		on_connected(r, transfer);
+}
+
+/* The first pass starts the tracker, because a later start would need another full reading. */
+static void connect_target(struct transfer *transfer)
+{
+	transfer->is_tracked = transfer->send->tracked && !trackers_are_off(transfer->agentd);
+	if (transfer->is_tracked && !transfer->passes)
+		trackers_start(transfer, dial_target);
+	else
+		dial_target(transfer);
 }
 
 static void on_source_listed(const struct map *volumes, const char *error, void *userdata)
@@ -173,7 +207,7 @@ static bool is_still(const struct transfer *transfer)
 {
 	const char *error;
 
-	if (transfer->order->source)
+	if (transfer->order->source || transfer->stage == STAGE_THAWED)
 		return true;
 	if (!transfer->order->origin)
 		return transfer_has_set(transfer, COPY_SEALED);
@@ -197,6 +231,8 @@ static void begin_pass(struct transfer *transfer, const struct volume_send *send
 	volume_send_free(transfer->send);
 	transfer->send = codec_copy(&volume_send_schema, send);
 	transfer->complete = false;
+	transfer->stage = STAGE_PREPARING;
+	transfer->pause_usec = 0;
 	if (!readable)
 		transfer_fail(transfer, NEXT_STATUS, "the copy is %s", copy_state_names[state]);
 	else if (send->final && !is_still(transfer) && transfer->freeze)
@@ -240,6 +276,9 @@ void passes_send(struct bus_call *call, void *request, void *userdata)
 	}
 	if (!transfer->send || send->pass > transfer->send->pass)
 		begin_pass(transfer, send);
+	else if (send->instant && transfer->send->instant)
+		transfer->send->instant->reached = send->instant->reached;
+	instants_advance(transfer->agentd);
 	bus_call_ok(call, &transfer->step);
 }
 
@@ -248,7 +287,11 @@ void passes_send(struct bus_call *call, void *request, void *userdata)
 static void on_digest(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	const bool moves = !transfer->order->origin || transfer->order->source;
 
+	if (step->state == VOLUME_STEP_DONE && transfer->has_trusted && moves && step->seed &&
+	    !transfer_stored(transfer, comparisons_note(transfer, step)))
+		return;
 	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_confirm(transfer))
 		transfer_step(transfer, step);
 }
@@ -265,7 +308,8 @@ static void begin_digest(struct transfer *transfer)
 	const struct volume_job job = { .kind = JOB_DIGEST,
 					.path = sent ? sent : transfer->path,
 					.listing = transfer->listing,
-					.frozen = transfer->freeze };
+					.frozen = transfer->freeze,
+					.instant = transfer->stage == STAGE_THAWED };
 
 	transfer_begin(transfer, TASK_CONFIRM);
 	transfer->job = job_start(transfer->agentd, &job, -1, on_digest, transfer);

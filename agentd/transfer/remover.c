@@ -145,6 +145,26 @@ static void release_guard(const struct remover *remover, const struct head *head
 			    &(const struct volume_step){ .state = VOLUME_STEP_DONE });
 }
 
+static void await_comparison(const struct remover *remover, enum original_state state)
+{
+	const struct volume_remove *copy = bus_call_request(remover->call);
+	const struct volume_order order = { .command.ns = copy->ns, .volume = copy->volume };
+
+	if (state == ORIGINAL_READING)
+		bus_call_ok(remover->call,
+			    &(const struct volume_step){
+				    .state = VOLUME_STEP_RUNNING,
+				    .reason = (char *)"it is being compared with what was moved" });
+	else if (state == ORIGINAL_DIFFERS)
+		steps_refuse(remover->agentd, remover->call, "prune", &order,
+			     "run `ployzctl doctor`, and save what you need of this copy",
+			     "this copy has a change that its move has missed");
+	else
+		steps_refuse(remover->agentd, remover->call, "prune", &order,
+			     "read the reason in `journalctl -u ployz-agentd` on that machine",
+			     "this copy could not be compared with what was moved");
+}
+
 static void decide(struct remover *remover, const struct head *head, uint64_t sequence)
 {
 	struct agentd *agentd = remover->agentd;
@@ -154,6 +174,8 @@ static void decide(struct remover *remover, const struct head *head, uint64_t se
 	const struct volume_copy *record =
 		copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
 	const char *deploy = head ? user_of(agentd, head, copy, record) : NULL;
+	const enum original_state original =
+		copy->uncompared ? ORIGINAL_EQUAL : comparisons_state(agentd, copy);
 	_cleanup_free_ char *hint = NULL;
 
 	/* A removal in progress has changed the state itself. */
@@ -173,6 +195,8 @@ static void decide(struct remover *remover, const struct head *head, uint64_t se
 	} else if (deploy) {
 		hint = xasprintf("run `ployzctl deploy attach %s` to wait for its end", deploy);
 		steps_refuse(agentd, call, "remove", &order, hint, "a deploy is using this copy");
+	} else if (original != ORIGINAL_EQUAL) {
+		await_comparison(remover, original);
 	} else {
 		removals_start(agentd, copy, NULL, call, false);
 	}

@@ -38,33 +38,37 @@ static void add_starting(const struct transfer *transfer, const struct engine_vo
 	}
 }
 
-static void on_writers_listed(const struct map *volumes, const char *error, void *userdata)
+int snapshots_freeze_writers(struct transfer *transfer, const struct engine_volume *volume)
 {
-	struct transfer *transfer = userdata;
 	struct agentd *agentd = transfer->agentd;
-	const struct engine_volume *volume =
-		transfer_find(transfer, volumes, error, transfer->name);
 	_cleanup_(strv_freep) char **ids = NULL;
-	int r;
 
-	transfer->inventory = NULL;
-	if (!volume)
-		return;
 	ids = strv_copy(volume->writers);
 	/* A container that an operator has paused stays paused. */
 	for (char **id = volume->paused; id && *id; id++)
 		if (freezer_knows(agentd->freezer, *id))
 			strv_push(&ids, xstrdup(*id));
 	add_starting(transfer, volume, &ids);
-	r = freeze_new(agentd->freezer, transfer->name, ids, transfer->freeze_usec,
-		       &transfer->freeze);
+	return freeze_new(agentd->freezer, transfer->name, ids, transfer->freeze_usec,
+			  &transfer->freeze);
+}
+
+static void on_writers_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct engine_volume *volume =
+		transfer_find(transfer, volumes, error, transfer->name);
+	const int r = volume ? snapshots_freeze_writers(transfer, volume) : 0;
+
+	transfer->inventory = NULL;
 	if (r < 0)
 		transfer_fail(transfer, failure_write_hint(r), "cannot write under %s: %s",
-			      agentd->config->daemon.state, strerror(-r));
+			      transfer->agentd->config->daemon.state, strerror(-r));
 }
 
 void snapshots_freezer_changed(struct agentd *agentd)
 {
+	instants_advance(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->transfers.map, i));) {
 		struct transfer *transfer = i->value;
 		const struct volume_order *order = transfer->order;

@@ -15,6 +15,8 @@ void transfer_setup(struct agentd *agentd)
 	copies_on_discard(agentd->copies, removals_discard, agentd);
 	agentd->transfers.expiry = timer_new(agentd->daemon->loop, partials_expire, agentd);
 	timer_arm(agentd->transfers.expiry, TRANSFER_WAIT_USEC);
+	agentd->transfers.comparing = timer_new(agentd->daemon->loop, comparisons_poll, agentd);
+	comparisons_load(agentd);
 }
 
 void transfer_teardown(struct agentd *agentd)
@@ -28,6 +30,10 @@ void transfer_teardown(struct agentd *agentd)
 	removals_clear(transfers);
 	transfers_clear(transfers);
 	listings_clear(transfers);
+	trackers_stop(transfers);
+	free(transfers->unsaved_miss);
+	comparisons_clear(transfers);
+	timer_free(transfers->comparing);
 	sizes_free(transfers->sizes);
 	while (!LIST_EMPTY(&transfers->jobs))
 		job_cancel(LIST_FIRST(&transfers->jobs));

@@ -6,6 +6,7 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/stream/stream.h"
+#include "agentd/transfer/tracking.h"
 #include "agentd/volume/volume.h"
 #include "lib/ployz.h"
 
@@ -102,7 +103,7 @@ struct transfer {
 	bool complete;		    /* the last pass has succeeded; on the source, it was final */
 	struct volume_send *send;   /* the last pass that was requested, or NULL */
 	char *listing;		    /* the helper's name for the state of the passes, or NULL */
-	uint64_t listing_usec;	    /* wall clock: when all its files were read */
+	uint64_t listing_usec;	    /* as `read_usec` in struct trust */
 	char *continues;	    /* the deploy from which `listing` was taken, or NULL */
 	uint64_t compared_usec;	    /* wall clock: when that deploy has ended */
 	uint64_t freeze_usec;	    /* the limit of `freeze` */
@@ -118,6 +119,10 @@ struct transfer {
 	struct timer *input;	     /* set while an import waits for the operator */
 	struct authority *authority; /* of the operator who sends an archive */
 	struct freeze *freeze;
+	enum pass_stage stage; /* of a pass with an instant; this field and the next */
+	uint64_t pause_usec;
+	bool is_tracked;  /* its last pass has been */
+	bool has_trusted; /* a pass has left blocks unread */
 	struct inventory *inventory;
 	struct dial *dial;
 	struct job *job;
@@ -137,6 +142,12 @@ struct transfers {
 	struct timer *expiry; /* of partial copies */
 	LIST_HEAD(, catalog) catalogs;
 	LIST_HEAD(, remover) removers;
+	LIST_HEAD(, tracker) trackers;
+	char *unsaved_miss;	  /* of a tracker, until it can be written */
+	uint64_t missed_usec;	  /* wall clock: the last such miss, or 0 */
+	struct map audits;	  /* listing → struct audit_job */
+	struct map comparisons;	  /* listing → struct original */
+	struct timer *comparing; /* of the originals */
 };
 /* Returns the command's transfer, which is created if necessary. Returns NULL after answering the
  * call if the command cannot be executed. */
@@ -216,6 +227,8 @@ void snapshots_clone(struct bus_call *call, void *request, void *userdata);
 void snapshots_keep(struct bus_call *call, void *request, void *userdata);
 void snapshots_trim(struct bus_call *call, void *request, void *userdata);
 void snapshots_freezer_changed(struct agentd *agentd);
+/* Sets `freeze`, with the limit `freeze_usec`. Returns 0 or a negative errno. */
+int snapshots_freeze_writers(struct transfer *transfer, const struct engine_volume *volume);
 /* Appends the standbys, and the guarded and received copies. With `ns`, these are only those of
  * that namespace, and also the snapshots of its deploys. */
 void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_copy **copies,
@@ -255,9 +268,12 @@ void listings_begin(struct transfer *transfer);
 /* Replaces it with the one that `deploy` (may be NULL) has left for the engine volume `name`, and
  * sets `continues`, if there is one. Returns when that was left, by the wall clock, or else 0. */
 uint64_t listings_take(struct transfer *transfer, const char *deploy, const char *name);
-/* Takes `listing` from a transfer that has ended, and has made a standby on that machine. */
+/* Takes `listing` from a transfer that has ended, and has made a standby on that machine. Starts
+ * the audits that are due. */
 void listings_keep(struct transfer *transfer, const char *standby);
 void listings_forget(struct agentd *agentd, const char *listing);
+/* Forgets the listings of this machine's volumes, also those that are in use. */
+void listings_distrust(struct agentd *agentd);
 void listings_clear(struct transfers *transfers);
 
 /* --- archives.c: agentd.volume.export and import */

@@ -14,6 +14,7 @@ static const char *const verbs[] = {
 void transfer_stop_work(struct transfer *transfer)
 {
 	tickets_revoke(transfer->agentd->tickets, transfer);
+	trackers_leave(transfer);
 	inventory_cancel(steal(transfer->inventory));
 	dial_free(steal(transfer->dial));
 	job_cancel(steal(transfer->job));

@@ -20,6 +20,7 @@ struct paused {
 	char *id;
 	size_t users; /* freezes that need the pause */
 	bool done;    /* the engine has confirmed the pause */
+	bool asked;   /* for the pause */
 	bool held;    /* it was running, and is expected to be paused */
 	bool stopped; /* it is stopped instead */
 	unsigned refusals;
@@ -40,6 +41,8 @@ struct freeze {
 	bool lapsed;
 	char *disturbance; /* why it has lapsed early, or NULL */
 	struct timer *limit;
+	uint64_t watch_usec;		  /* 0: only `limit` holds */
+	uint64_t begun_usec, ended_usec; /* 0: not yet */
 };
 struct freezer {
 	struct agentd *agentd;
@@ -139,6 +142,19 @@ static void on_paused(const struct engine_answer *answer, void *userdata)
 /* --- before the pause: if Docker freezes a container while it starts a command in it, it never
  * answers for that container again, not even to resume it */
 
+static void begin_freezes(const struct paused *paused)
+{
+	struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &paused->freezer->freezes, entry) {
+		if (freeze->begun_usec || freeze->ended || !strv_contains(freeze->containers, paused->id))
+			continue;
+		freeze->begun_usec = boot_now_usec();
+		if (freeze->watch_usec)
+			timer_arm_within(freeze->limit, freeze->watch_usec);
+	}
+}
+
 static void check_exec(struct paused *paused);
 
 static void on_exec(const struct engine_answer *answer, void *userdata)
@@ -162,11 +178,14 @@ static void check_exec(struct paused *paused)
 	const char *id = paused->execs ? paused->execs[paused->next_exec] : NULL;
 	_cleanup_free_ char *path = id ? xasprintf("/exec/%s/json", id) : NULL;
 
-	if (path)
+	if (path) {
 		engine_ask(paused->freezer->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_exec,
 			   paused, &paused->request);
-	else
-		ask(paused, "POST", "pause", on_paused);
+		return;
+	}
+	paused->asked = true;
+	begin_freezes(paused);
+	ask(paused, "POST", "pause", on_paused);
 }
 
 static void on_execs(const struct engine_answer *answer, void *userdata)
@@ -197,7 +216,7 @@ static void resumed(struct paused *paused)
 	int r;
 
 	take_answer(paused, NULL);
-	paused->held = false;
+	paused->held = paused->asked = false;
 	if (paused->users) {
 		advance(paused);
 	} else if (boot_now_usec() < paused->keep_until) {
@@ -304,6 +323,7 @@ void freeze_end(struct freeze *freeze)
 	if (freeze->ended)
 		return;
 	freeze->ended = true;
+	freeze->ended_usec = boot_now_usec();
 	timer_disarm(freeze->limit);
 	for (char **id = freeze->containers; id && *id; id++) {
 		struct paused *paused = map_get(&freeze->freezer->paused, *id);
@@ -333,6 +353,19 @@ static void disturb(struct freeze *freeze, const char *container)
 			  : xstrdup("the engine's events were interrupted during the freeze");
 	freeze->lapsed = true;
 	freeze_end(freeze);
+}
+
+void freeze_watch(struct freeze *freeze, uint64_t usec)
+{
+	freeze->watch_usec = usec;
+	for (char **id = freeze->containers; id && *id; id++)
+		if (paused_of(freeze->freezer, *id)->asked)
+			begin_freezes(paused_of(freeze->freezer, *id));
+}
+
+uint64_t freeze_duration_usec(const struct freeze *freeze)
+{
+	return freeze->begun_usec ? (freeze->ended_usec ?: boot_now_usec()) - freeze->begun_usec : 0;
 }
 
 const char *freeze_disturbance(const struct freeze *freeze)

@@ -33,6 +33,11 @@ void job_cancel(struct job *job)
 	free(job);
 }
 
+void job_tell(const struct job *job, enum pass_stage stage)
+{
+	send(job->fd, &(unsigned char){ (unsigned char)stage }, 1, MSG_NOSIGNAL);
+}
+
 static void deliver(struct job *job, const struct volume_step *step)
 {
 	job_fn fn = job->fn;

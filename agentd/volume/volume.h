@@ -208,6 +208,10 @@ struct freeze;
  * it cannot store them. */
 int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
 	       uint64_t limit_usec, struct freeze **ret);
+/* Also lets the freeze lapse so long after the engine was asked to pause its first container. */
+void freeze_watch(struct freeze *freeze, uint64_t usec);
+/* Returns the time from that request to the end of the freeze, or until now. */
+uint64_t freeze_duration_usec(const struct freeze *freeze);
 /* Sets *ret_error (borrowed) in FREEZE_FAILED. */
 enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_error);
 /* Returns why the freeze has lapsed before its time (borrowed), or NULL. */
@@ -281,11 +285,13 @@ struct job *job_start(struct agentd *agentd, const struct volume_job *order, int
 /* For a copy in the pool: removes the snapshots from which standbys were refreshed, which hold the
  * space of old data. */
 void job_forget_bases(struct agentd *agentd, const char *name);
-/* Ends the job without a final step. Accepts NULL. */
 /* Does a job that takes no time, and blocks for at most JOB_INSTANT_USEC. `stream` is borrowed.
  * Returns 0 or a negative errno. */
 int job_run(const struct agentd *agentd, const struct volume_job *order, int stream,
 	    struct failure *failure);
+/* Sends a decision to a job with `instant`. A job that has gone reports that itself. */
+void job_tell(const struct job *job, enum pass_stage stage);
+/* Ends the job without a final step. Accepts NULL. */
 void job_cancel(struct job *job);
 
 /* --- ownership.c: sets the owner and mode of volumes */

@@ -126,6 +126,7 @@ static enum phase_result take(struct rollout *r, size_t index)
 	if (move_check_data(&move->survey, r->head, r->manifest, &failure) < 0)
 		return rollout_fail(r, &failure);
 	move->method = move_method(&move->survey);
+	move->tracking = move_tracking(&move->survey);
 	move->resumable = move_is_resumable(&move->survey);
 	if (marks_take(r, move, retired, &failure) < 0)
 		return rollout_fail(r, &failure);

@@ -102,16 +102,21 @@ enum phase_result freezes_refuse(struct rollout *r, uint64_t usec)
 			     move->survey.ns, move->volume->name, needed, limit);
 }
 
-static void set_pause(struct volume_pause **pause, const struct rollout *r, uint64_t usec,
-		      bool refused)
+static void set_pause(struct volume_pause **pause, const struct rollout *r, const struct move *move,
+		      struct volume_pause next)
 {
-	const struct volume_pause next = { .took = usec - usec % USEC_PER_MS,
-					   .at = r->head->open->since,
-					   .refused = refused,
-					   .overran = refused && r->overran };
-
+	next.took -= next.took % USEC_PER_MS;
+	next.at = r->head->open->since;
+	next.tracking = move->tracking;
 	volume_pause_free(*pause);
 	*pause = codec_copy(&volume_pause_schema, &next);
+}
+
+static struct volume_pause refusal_of(const struct rollout *r)
+{
+	return (struct volume_pause){ .took = r->overrun_usec,
+				      .refused = true,
+				      .overran = r->overran };
 }
 
 /* A freeze also lasts until its limit if a machine hangs, so a single one that was estimated to be
@@ -124,7 +129,7 @@ static bool is_volume_too_slow(const struct rollout *r)
 static void record_overrun(struct volume_pause **pause, const struct rollout *r)
 {
 	if (is_volume_too_slow(r) || (*pause && (*pause)->overran)) {
-		set_pause(pause, r, r->overrun_usec, true);
+		set_pause(pause, r, slowest(r), refusal_of(r));
 		return;
 	}
 	if (!*pause)
@@ -148,15 +153,15 @@ void freezes_record(const struct rollout *r, struct head *head)
 			continue;
 		/* A backup brings no images to the standby, so it must not postpone a refresh. */
 		if (move->kept && move->survey.standby && !backup)
-			set_pause(&record->standby_pause, r,
-				  pauses_recorded_usec(record->standby_pause, usec), false);
+			set_pause(&record->standby_pause, r, move,
+				  pauses_record(record->standby_pause, usec, r->estimate_usec));
 		if (move->kept && backup)
 			volume_pause_free(steal(record->backup_pause));
 		if (!r->overrun_usec || move != slowest(r) ||
 		    r->overrun_usec < (record->max_pause ?: FREEZE_USEC))
 			continue;
 		if (backup && is_volume_too_slow(r))
-			set_pause(&record->backup_pause, r, r->overrun_usec, true);
+			set_pause(&record->backup_pause, r, move, refusal_of(r));
 		else if (!backup && move->survey.standby)
 			record_overrun(&record->standby_pause, r);
 	}

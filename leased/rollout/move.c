@@ -171,6 +171,7 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		order.resumable = move->resumable &&
 				  !(subject == SUBJECT_COPY_ABORT && r->cancelled && !r->yielded);
 		order.fits = move->fits;
+		order.tracked = move->tracking == TRACKING_ON;
 		order.needed_bytes = move->needed_bytes;
 		order.claim = survey->claim;
 		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;

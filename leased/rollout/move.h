@@ -40,6 +40,9 @@ struct pass {
 	enum pass_state state;
 	bool final;
 	bool ended_early; /* as in struct volume_step */
+	bool instant;	  /* it is part of the rollout's current attempt at an instant */
+	enum pass_stage stage; /* that the source has reported */
+	uint64_t pause_usec;
 	int64_t number;	  /* identifies the attempt to the source */
 	int attempts;
 	struct ticket *ticket;
@@ -51,6 +54,7 @@ struct move {
 	const struct plan_volume *volume; /* points into rollout->plan */
 	struct move_survey survey;	  /* its answers are valid only in PHASE_MEASURE */
 	enum move_method method;
+	enum tracking tracking;
 	int64_t basis;	      /* as in struct volume_order */
 	int64_t source_epoch; /* of the data that is restored; otherwise 0 */
 	struct data_age *age; /* this field and the next two are those of struct volume_order */
@@ -123,8 +127,18 @@ enum phase_result freezes_refuse(struct rollout *r, uint64_t usec);
 /* Records the pause or its refusal in the entry that closes the rollout. */
 void freezes_record(const struct rollout *r, struct head *head);
 
+/* --- instants.c (pure decision): the attempts to capture tracked volumes in a short freeze */
+/* Returns the limit of the freeze for the attempt after `rollout->instant`, or 0 if the writers
+ * must instead stay frozen for a whole pass. */
+uint64_t instants_next_limit_usec(const struct rollout *r);
+/* Returns the stage that all passes of the attempt have reached, or STAGE_LAPSED if one has. */
+enum pass_stage instants_reached(const struct rollout *r);
+/* Returns the current attempt as the source of this move must see it. */
+struct instant instants_for(const struct rollout *r, const struct move *move);
+
 /* --- pass.c: sends the changes of a volume once */
 void pass_begin(struct move *move, bool final);
+void pass_begin_instant(struct move *move);
 enum phase_result pass_poll(struct rollout *rollout, struct move *move);
 
 /* --- marks.c: the age and the marks of the copies that a rollout makes */

@@ -22,8 +22,17 @@ static void attempt(struct move *move)
 void pass_begin(struct move *move, bool final)
 {
 	move->pass.final = final;
+	move->pass.instant = false;
+	move->pass.stage = STAGE_PREPARING;
+	move->pass.pause_usec = 0;
 	move->pass.attempts = 0;
 	attempt(move);
+}
+
+void pass_begin_instant(struct move *move)
+{
+	pass_begin(move, false);
+	move->pass.instant = true;
 }
 
 static void report(struct rollout *r, struct move *move, const struct volume_step *step)
@@ -34,7 +43,7 @@ static void report(struct rollout *r, struct move *move, const struct volume_ste
 		.machine = (char *)move->survey.to,
 		.volume = move->volume->name,
 		.pass = move->evidence->passes + 1,
-		.message = move->pass.final ? (char *)"final" : NULL,
+		.message = move->pass.final || step->stage == STAGE_THAWED ? (char *)"final" : NULL,
 		.state = step->state == VOLUME_STEP_DONE ? PROGRESS_READY : PROGRESS_PULLING,
 		.done_bytes = step->done_bytes,
 		.total_bytes = step->total_bytes,
@@ -80,6 +89,7 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 {
 	struct move_side *source = &move->sides[SIDE_SOURCE];
 	const struct volume_step *step = source->rpc.answer;
+	struct instant instant = instants_for(r, move);
 	struct volume_send send = {
 		.volume = move->volume->name,
 		.generation = source->generation,
@@ -91,11 +101,18 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 		.local = streq(move->survey.from, move->survey.to),
 		.ticket = *move->pass.ticket,
 		.rate = rate_of(r, move),
+		.tracked = move->tracking == TRACKING_ON,
+		.bytes = move->evidence->bytes,
+		.instant = move->pass.instant ? &instant : NULL,
 	};
 	enum phase_result result;
 
 	if (step)
 		report(r, move, step);
+	if (step && move->pass.instant) {
+		move->pass.stage = step->state == VOLUME_STEP_FAILED ? STAGE_LAPSED : step->stage;
+		move->pass.pause_usec = (uint64_t)step->pause_ms * 1000;
+	}
 	rollout_command(r, &send.command);
 	result = move_command(r, move, SIDE_SOURCE, SUBJECT_COPY_SEND, &send);
 	if (result != PHASE_DONE)
@@ -105,10 +122,14 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 	if (step->state == VOLUME_STEP_FAILED) {
 		volume_step_free(move->pass.failed);
 		move->pass.failed = codec_copy(&volume_step_schema, step);
+		/* The other volumes have been thawed when the pass is repeated. */
+		move->pass.instant = false;
 		enter(move, PASS_FAILING);
 		return PHASE_WAIT;
 	}
 	move->evidence->passes++;
+	if (step->tracking)
+		move->tracking = step->tracking;
 	move->pass.ended_early = step->ended_early;
 	move->pass.work_usec = (uint64_t)step->work_ms * 1000;
 	/* After the final pass, the confirmation waits for the target. */

@@ -395,6 +395,8 @@ struct rollout {
 	uint64_t estimate_usec; /* of the freeze, from the last round that was finished */
 	bool overran;		/* the freeze has ended at its limit */
 	uint64_t overrun_usec;	/* what it would take or has taken, if that is more; otherwise 0 */
+	struct instant instant; /* the current attempt; `limit` is 0 if there is none */
+	uint64_t frozen_usec;	/* the sum of the freezes that have ended */
 	char *taken;		/* when they were made; RFC 3339 */
 	bool copy_ended;	/* agentd has reported the end of a step of a copy */
 	int adopted_driver;	/* enum volume_driver of the copy that is adopted */

@@ -165,6 +165,18 @@ struct pairs disk_mounts_below(const char *path)
 	return mounts;
 }
 
+char **disk_options(const char *path)
+{
+	_cleanup_(fclosep) FILE *table = fopen("/proc/self/mountinfo", "re");
+	_cleanup_free_ char *device = disk_device(path);
+	char **options = nullptr;
+
+	for (char **columns = nullptr; !options && (columns = next_mount(table)); strv_free(columns))
+		if (strv_count(columns) > MOUNT_POINT && streq(columns[MOUNT_DEVICE], device))
+			options = strv_split(columns[strv_count(columns) - 1], ",");
+	return options;
+}
+
 /* Each subvolume of a btrfs has its own st_dev, whose major number is 0. */
 char *disk_device(const char *path)
 {

@@ -37,6 +37,8 @@ unsigned disk_percent(uint64_t used, uint64_t available);
 /* Returns MAJOR:MINOR of the file system, also for a path that this user cannot reach, or NULL. The
  * caller frees it. */
 char *disk_device(const char *path);
+/* Returns the options of the path's file system, or NULL. The caller frees them. */
+char **disk_options(const char *path);
 /* Splits a line of a mountinfo, and decodes its columns. The caller frees them. */
 char **disk_mount_columns(const char *line);
 /* Returns the mount points below a directory, relative to it, each with the options of its file

@@ -111,6 +111,20 @@ static const struct codec_schema gap_schema = SCHEMA(gap);
 #define PAUSE_FIELD(type, member, note_) \
 	FIELD(type, member, CODEC_DURATION, .flags = CODEC_OMIT, .max = INT64_MAX, .note = (note_))
 
+const char *const tracking_names[] = {
+	[TRACKING_UNKNOWN] = "unknown",
+	[TRACKING_ON] = "on",
+	[TRACKING_OLDER] = "older",
+	[TRACKING_FILE_SYSTEM] = "file-system",
+	[TRACKING_JOURNAL] = "journal",
+	[TRACKING_MULTIPATH] = "multipath",
+	[TRACKING_KERNEL] = "kernel",
+	[TRACKING_CANARY] = "canary",
+	[TRACKING_STOPPED] = "stopped",
+	[TRACKING_MISSED] = "missed",
+	NULL,
+};
+
 static const struct codec_field volume_pause_fields[] = {
 	PAUSE_FIELD(struct volume_pause, took, "if it was refused: what it would have taken"),
 	FIELD(struct volume_pause, at, CODEC_STRING, .max = 40, .note = "when its deploy began"),
@@ -118,6 +132,10 @@ static const struct codec_field volume_pause_fields[] = {
 	      .note = "the last freeze has ended at its limit"),
 	FIELD(struct volume_pause, refused, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the freeze may not last that long"),
+	FIELD(struct volume_pause, exceeded, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the last freeze was longer than `took`"),
+	FIELD(struct volume_pause, tracking, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = tracking_names, .note = "whether only the changed blocks were read"),
 	FIELD_END,
 };
 const struct codec_schema volume_pause_schema = SCHEMA(volume_pause);

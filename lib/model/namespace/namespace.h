@@ -70,12 +70,29 @@ struct gap {
 	int64_t after; /* of the snapshot on which a failover continued; 0: the data is new */
 	int64_t before;
 };
+/* Whether the passes of a volume read only its changed blocks, or why they read each changed file.
+ */
+enum tracking {
+	TRACKING_UNKNOWN,
+	TRACKING_ON,
+	TRACKING_OLDER,	      /* one of the two machines runs an earlier release */
+	TRACKING_FILE_SYSTEM, /* it is not ext4 */
+	TRACKING_JOURNAL,     /* data=journal */
+	TRACKING_MULTIPATH,
+	TRACKING_KERNEL,  /* it is locked down, or the machine is a container */
+	TRACKING_CANARY,  /* a test write was not traced */
+	TRACKING_STOPPED, /* the tracker has not answered */
+	TRACKING_MISSED,  /* the tracker has missed a write, and is turned off */
+};
+extern const char *const tracking_names[];
 /* The freeze for the last standby or backup of a volume. */
 struct volume_pause {
 	uint64_t took; /* µs; with `refused`, what it would have taken */
 	char *at;      /* when its deploy began; RFC 3339 */
 	bool refused;  /* the copy has failed, because the freeze may not last that long */
 	bool overran;  /* the last freeze has ended at its limit */
+	bool exceeded; /* the last freeze was longer than `took`; the next such one replaces it */
+	enum tracking tracking;
 };
 /* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
  * per machine. The record is kept even after the service that mounts the volume is removed. */

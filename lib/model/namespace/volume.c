@@ -20,6 +20,8 @@ const char *const copy_state_names[] = {
 const char *const proof_names[] = { "none", "contents", "file-system", NULL };
 const char *const capture_kind_names[] = { "manual", "deploy", "standby", "export", NULL };
 const char *const step_state_names[] = { "running", "done", "failed", NULL };
+const char *const pass_stage_names[] = { "preparing", "ready",  "frozen", "captured",
+				    "thawed", "lapsed", NULL };
 
 /* The rows that name a copy within its namespace. */
 #define COPY_FIELDS(type)                                                             \
@@ -37,6 +39,9 @@ const char *const step_state_names[] = { "running", "done", "failed", NULL };
 	FIELD(type, member, CODEC_BOOL, .flags = CODEC_OMIT, .note = note_)
 #define COUNT(type, member, note_) \
 	FIELD(type, member, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX, .note = note_)
+#define TRACKING(type)                                                                 \
+	FIELD(type, tracking, CODEC_ENUM, .flags = CODEC_OMIT, .names = tracking_names, \
+	      .note = "whether passes read only the changed blocks")
 #define ORIGIN(type) \
 	FIELD(type, origin, CODEC_NAME, .note = "namespace of a copy that the deploy only reads")
 
@@ -132,6 +137,7 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, files, CODEC_INT, OPTIONAL_COUNT, .note = "absent: not measured"),
 	FIELD(struct volume_copy, read_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time to read the files that have changed in the last minute"),
+	TRACKING(struct volume_copy),
 	FIELD(struct volume_copy, error, CODEC_STRING,
 	      .note = "why the copy cannot be measured or moved"),
 	FIELD(struct volume_copy, absent, CODEC_BOOL, .flags = CODEC_OMIT,
@@ -178,6 +184,7 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD(struct volume_listed, problem, CODEC_STRING,
 	      .note = "why the machine cannot send or receive volumes"),
 	FIELD(struct volume_listed, hint, CODEC_STRING, .note = "next step for the problem"),
+	FLAG(struct volume_listed, takes_instants, "it can receive the passes of a tracked volume"),
 	FIELD_END,
 };
 
@@ -211,7 +218,8 @@ static const struct codec_field volume_order_fields[] = {
 	      .note = "the room for which old images are deleted first"),
 	FIELD(struct volume_order, claim, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = room_claim_names, .note = "a recovery waits for room only if it lacks it"),
-	FLAG(struct volume_order, exported, "for keep: the standby is about to be exported"),
+	FLAG(struct volume_order, exported, "the standby is exported when it has been kept"),
+	FLAG(struct volume_order, tracked, "for receive: the source reads only changed blocks"),
 	FLAG(struct volume_order, offsite, "for guard: also leave the mark of a backup"),
 	FIELD(struct volume_order, max_pause, CODEC_DURATION, .flags = CODEC_OMIT,
 	      .max = MAX_PAUSE_LIMIT_USEC, .note = "for freeze; absent: 30s"),
@@ -250,6 +258,7 @@ static const struct codec_field ticket_fields[] = {
 	FLAG(struct ticket, keeps, "a later refresh may continue from these passes"),
 	FIELD(struct ticket, continues, CODEC_NAME,
 	      .note = "the deploy whose standby the target has taken over unchanged"),
+	FLAG(struct ticket, exported, "a backup reads the standby, so its audit must be recent"),
 	FIELD_END,
 };
 
@@ -259,6 +268,17 @@ static void add_ticket_flag(const void *, json_t *json)
 }
 
 const struct codec_schema ticket_schema = SCHEMA(ticket, .after_encode = add_ticket_flag);
+
+static const struct codec_field instant_fields[] = {
+	COUNT(struct instant, attempt, "the same for the passes that share the instant"),
+	COUNT(struct instant, volumes, "how many of them are on this machine"),
+	FIELD(struct instant, limit, CODEC_DURATION, .flags = CODEC_REQUIRED,
+	      .max = MAX_PAUSE_LIMIT_USEC, .note = "the writers are thawed after this time"),
+	FIELD(struct instant, reached, CODEC_ENUM, .flags = CODEC_OMIT, .names = pass_stage_names,
+	      .note = "the stage that the passes on all machines have reached"),
+	FIELD_END,
+};
+static const struct codec_schema instant_schema = SCHEMA(instant);
 
 static const struct codec_field volume_send_fields[] = {
 	ORDER_FIELDS(struct volume_send),
@@ -275,6 +295,10 @@ static const struct codec_field volume_send_fields[] = {
 	      .schema = &ticket_schema),
 	FIELD(struct volume_send, rate, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "bytes per second; absent: unlimited"),
+	FLAG(struct volume_send, tracked, "read only the changed blocks"),
+	COUNT(struct volume_send, bytes, "disk space of the volume"),
+	FIELD(struct volume_send, instant, CODEC_POINTER, .schema = &instant_schema,
+	      .note = "capture one instant in a short freeze"),
 	FIELD_END,
 };
 const struct codec_schema volume_send_schema = SCHEMA(volume_send);
@@ -314,6 +338,15 @@ static const struct codec_field volume_step_fields[] = {
 	FLAG(struct volume_step, in_memory, "only its tmpfs prevents the passes"),
 	FLAG(struct volume_step, ended_early, "the pass has left its work to the next one"),
 	FLAG(struct volume_step, full, "the pass has failed for lack of disk space"),
+	TRACKING(struct volume_step),
+	FIELD(struct volume_step, stage, CODEC_ENUM, .flags = CODEC_OMIT, .names = pass_stage_names,
+	      .note = "of a pass with an instant"),
+	COUNT(struct volume_step, pause_ms, "how long that pass has frozen the writers"),
+	FLAG(struct volume_step, trusted, "the pass has left blocks unread"),
+	FIELD(struct volume_step, missed, CODEC_STRING,
+	      .note = "a file with a change that the tracker has missed"),
+	COUNT(struct volume_step, audited, "when a clean audit began, in µs since the epoch"),
+	FIELD(struct volume_step, seed, CODEC_STRING, .max = 16, .note = "of the sums"),
 	FIELD_END,
 };
 const struct codec_schema volume_step_schema = SCHEMA(volume_step);
@@ -346,6 +379,7 @@ static const struct codec_field volume_remove_fields[] = {
 	      .note = "for guard: refuse unless this is the namespace's last entry"),
 	FIELD(struct volume_remove, shown, CODEC_POINTER, .schema = &volume_shown_schema,
 	      .note = "refuse if the copy has changed since it was shown like this"),
+	FLAG(struct volume_remove, uncompared, "also the original of a move that is not compared"),
 	FIELD_END,
 };
 const struct codec_schema volume_remove_schema = SCHEMA(volume_remove);

@@ -102,6 +102,7 @@ struct volume_copy {
 	int64_t files;	  /* -1: not measured */
 	int64_t links;	  /* those of the files that are further names of an inode */
 	int64_t read_ms;  /* time to read the files that have changed in the last minute */
+	enum tracking tracking; /* known if it is measured */
 	char *error;	  /* why it cannot be measured or moved, or NULL */
 	bool absent;	  /* only its state is left; the engine has no such volume */
 	char *service;	  /* for the data in an image's VOLUME: its service, and its path there */
@@ -136,6 +137,7 @@ struct volume_listed {
 	char *pool_problem;	 /* why it has no usable pool although one is configured, or NULL */
 	char *problem;		 /* why this machine cannot send or receive volumes, or NULL */
 	char *hint;		 /* next step for `problem` */
+	bool takes_instants;	 /* it can receive and audit the passes of a tracked volume */
 };
 
 /* A command about one copy. */
@@ -161,7 +163,8 @@ struct volume_order {
 	bool fits;	 /* it has room beside the machine's superseded standbys */
 	int64_t needed_bytes; /* the room that it takes, for which old images are deleted */
 	enum room_claim claim;
-	bool exported;		     /* for keep: the standby is about to be exported */
+	bool exported;		     /* the standby is exported when it has been kept */
+	bool tracked;		     /* as in struct volume_send */
 	bool offsite;		     /* for guard: the capture also leaves the mark of a backup */
 	uint64_t max_pause;	     /* for freeze: µs; 0: FREEZE_USEC */
 	bool create;		     /* for provide: it may not exist yet */
@@ -187,6 +190,26 @@ struct ticket {
 	char *standby;	 /* the target's id if the copy becomes a standby, otherwise NULL */
 	bool keeps;	 /* a later refresh may continue from the state of these passes */
 	char *continues; /* the deploy whose standby the target has taken over unchanged, or NULL */
+	bool exported;	 /* as in struct volume_order */
+};
+/* How far a pass has come that captures one instant of a volume in a short freeze. */
+enum pass_stage {
+	STAGE_PREPARING,
+	STAGE_READY,	/* it waits for the freeze */
+	STAGE_FROZEN,	/* its writers are frozen */
+	STAGE_CAPTURED, /* it has the last blocks in its memory */
+	STAGE_THAWED,	/* the writers have stayed frozen until then, and run again */
+	STAGE_LAPSED,	/* the pass has no instant, and goes on as a round */
+};
+extern const char *const pass_stage_names[];
+/* One attempt at the same instant of all the volumes that a deploy captures. */
+struct instant {
+	int64_t attempt;
+	int64_t volumes; /* of them on this machine */
+	uint64_t limit;	 /* µs after which the writers are thawed */
+	/* The stage that the passes on all machines have reached. A machine freezes from
+	 * STAGE_READY on, and thaws from STAGE_FROZEN on. */
+	enum pass_stage reached;
 };
 /* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
 struct volume_send {
@@ -201,6 +224,9 @@ struct volume_send {
 	bool local; /* the target is on the same machine */
 	struct ticket ticket;
 	int64_t rate; /* bytes per second; 0: unlimited */
+	bool tracked; /* it reads only the changed blocks if it can */
+	int64_t bytes; /* disk space of the volume */
+	struct instant *instant; /* NULL: it freezes nothing itself */
 };
 enum step_state { VOLUME_STEP_RUNNING, VOLUME_STEP_DONE, VOLUME_STEP_FAILED };
 extern const char *const step_state_names[];
@@ -229,6 +255,15 @@ struct volume_step {
 	bool in_memory;
 	bool full;	  /* send, receive: the pass has failed for lack of disk space */
 	bool ended_early; /* send, receive: the pass has left its work to the next one */
+	enum tracking tracking; /* measure, and a tracked send */
+	enum pass_stage stage;	/* send with an instant; this field and the next */
+	int64_t pause_ms;
+	/* Only ployz-volume sends the remaining fields. */
+	bool trusted; /* send: it has left blocks unread because of the tracker */
+	char *missed; /* send: a file with a change that the tracker has missed, or NULL */
+	/* send, swap: when the clean audit began that has now ended; µs since the epoch, or 0. */
+	int64_t audited;
+	char *seed; /* digest: of the sums, in hexadecimal, or NULL */
 };
 /* A copy as the operator saw it before confirming its removal. */
 struct volume_shown {
@@ -247,6 +282,7 @@ struct volume_remove {
 	/* For `guard`: the namespace's last entry before the standbys were listed; 0: any. */
 	int64_t entry;
 	struct volume_shown *shown; /* NULL: the copy is removed in any state */
+	bool uncompared; /* also the original of a move that has not passed its comparison */
 };
 /* agentd.volume.accept: makes a standby a snapshot, or with `backup` changes the volume's marks. */
 struct volume_accept {

@@ -102,6 +102,8 @@ bool move_captures(const struct move_survey *survey);
 bool move_reads_snapshot(const struct move_survey *survey);
 /* Whether the writers must be frozen for the captures. A single btrfs snapshot is atomic. */
 bool move_freezes(const struct move_survey *surveys, size_t count);
+/* Returns TRACKING_UNKNOWN for a copy that is made without passes of blocks. */
+enum tracking move_tracking(const struct move_survey *survey);
 /* Sets the round-trip times. `peers` is the answer of machine `from`, or NULL; `executor` is the
  * machine of the rollout. */
 void move_take_peers(struct move_survey *survey, const struct peer_list *peers,

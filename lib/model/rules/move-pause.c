@@ -6,6 +6,7 @@
 #define USEC_PER_MS 1000U
 #define STOP_USEC 2000000U /* to stop and start the instances */
 #define FREEZE_FIXED_USEC 300000U
+#define INSTANT_USEC 50000U /* the freeze of tracked volumes */
 #define FILE_USEC 30U /* for three walks of the tree */
 #define READ_BYTES_PER_USEC 1000U
 #define ADOPT_READS 3U /* one for the copy, and two for the comparison */
@@ -28,6 +29,24 @@ static bool stops(const struct move_survey *surveys, size_t count)
 		if (surveys[i].role == ROLE_MOVE)
 			return true;
 	return false;
+}
+
+enum tracking move_tracking(const struct move_survey *survey)
+{
+	const enum tracking tracking = move_source(survey)->tracking;
+
+	if (move_method(survey) != METHOD_RSYNC)
+		return TRACKING_UNKNOWN;
+	return tracking == TRACKING_ON && !survey->target->takes_instants ? TRACKING_OLDER
+									  : tracking;
+}
+
+static bool captures_instant(const struct move_survey *surveys, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (move_captures(&surveys[i]) && move_tracking(&surveys[i]) != TRACKING_ON)
+			return false;
+	return true;
 }
 
 static uint64_t final_pass_usec(const struct move_survey *survey, bool busy)
@@ -74,12 +93,14 @@ uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool b
 
 	if (!stops(surveys, count) && !move_freezes(surveys, count))
 		return 0;
+	if (!stops(surveys, count) && captures_instant(surveys, count))
+		return INSTANT_USEC;
 	for (size_t i = 0; i < count; i++) {
 		const enum move_method method = move_method(&surveys[i]);
 
 		if (method != METHOD_SNAPSHOT)
 			usec += known(move_source(&surveys[i])->files) * FILE_USEC;
-		if (method == METHOD_RSYNC)
+		if (method == METHOD_RSYNC && move_tracking(&surveys[i]) != TRACKING_ON)
 			usec += final_pass_usec(&surveys[i], busy);
 		if (method == METHOD_ADOPT)
 			usec += ADOPT_READS * final_pass_usec(&surveys[i], true);

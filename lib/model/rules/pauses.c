@@ -25,11 +25,24 @@ uint64_t pauses_estimate_usec(uint64_t pass_usec, int64_t files)
 
 /* Keeps the last pause unless the new one is longer or clearly shorter, so that a pause near a
  * threshold does not change the interval, and cause an alert, with every refresh. */
-uint64_t pauses_recorded_usec(const struct volume_pause *last, uint64_t usec)
+static uint64_t steady_usec(const struct volume_pause *last, uint64_t usec)
 {
 	if (!last || last->refused || pauses_is_shorter(usec, last->took))
 		return usec;
 	return MAX2(usec, last->took);
+}
+
+/* A link or a machine may stall once, so a pause that exceeds both the last one and its estimate
+ * counts in full only when it follows another such pause. */
+struct volume_pause pauses_record(const struct volume_pause *last, uint64_t usec,
+				  uint64_t estimate_usec)
+{
+	const bool is_known = last && !last->refused;
+	const uint64_t expected_usec = MAX2(is_known ? last->took : 0, estimate_usec);
+
+	if (expected_usec && usec > expected_usec && !(last && last->exceeded))
+		return (struct volume_pause){ .took = expected_usec, .exceeded = true };
+	return (struct volume_pause){ .took = steady_usec(last, usec) };
 }
 
 /* The volumes of a namespace are frozen together, so the largest budget holds for all. */
@@ -88,11 +101,36 @@ void pauses_take_manifest(struct head *head, const struct manifest *manifest,
 	}
 }
 
-char *pauses_refusal_step(uint64_t usec, const char *command)
+char *pauses_limit_text(uint64_t usec)
 {
 	const uint64_t minutes = (usec + usec / 2) / MINUTE_USEC + 1;
-	_cleanup_free_ char *limit =
-		duration_format(MIN2(minutes * MINUTE_USEC, (uint64_t)MAX_PAUSE_LIMIT_USEC));
+
+	return duration_format(MIN2(minutes * MINUTE_USEC, (uint64_t)MAX_PAUSE_LIMIT_USEC));
+}
+
+#define WHOLE_FILES "a copy reads each changed file, because "
+
+const char *pauses_tracking_text(enum tracking tracking)
+{
+	static const char *const texts[] = {
+		[TRACKING_ON] = "a copy reads only the changed blocks",
+		[TRACKING_OLDER] = WHOLE_FILES "one of the two machines runs an earlier release",
+		[TRACKING_FILE_SYSTEM] = WHOLE_FILES "its file system is not ext4",
+		[TRACKING_JOURNAL] = WHOLE_FILES "its file system is mounted with data=journal",
+		[TRACKING_MULTIPATH] = WHOLE_FILES "its disk uses NVMe multipath",
+		[TRACKING_KERNEL] = WHOLE_FILES "its machine is a container, or has a kernel that "
+						"is locked down or cannot trace writes",
+		[TRACKING_CANARY] = WHOLE_FILES "the tracker has not seen a test write to its disk",
+		[TRACKING_STOPPED] = WHOLE_FILES "the tracker of its machine has not answered",
+		[TRACKING_MISSED] = WHOLE_FILES "the tracker of its machine has missed a write",
+	};
+
+	return texts[tracking];
+}
+
+char *pauses_refusal_step(uint64_t usec, const char *command)
+{
+	_cleanup_free_ char *limit = pauses_limit_text(usec);
 	struct strbuf text = STRBUF_INIT;
 
 	strbuf_printf(&text,

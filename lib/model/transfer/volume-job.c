@@ -23,6 +23,8 @@ const char *const job_kind_names[] = {
 	[JOB_VIEW] = "view",
 	[JOB_SWAP] = "swap",
 	[JOB_SYNC] = "sync",
+	[JOB_TRACK] = "track",
+	[JOB_AUDIT] = "audit",
 	[JOB_SUBVOLUME] = "subvolume",
 	[JOB_SNAPSHOT] = "snapshot",
 	[JOB_DESTROY] = "destroy",
@@ -58,6 +60,9 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, local, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, partial, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, frozen, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, tracked, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, instant, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, seed, CODEC_STRING, .max = 16),
 	FIELD_END,
 };
 const struct codec_schema volume_job_schema = SCHEMA(volume_job);

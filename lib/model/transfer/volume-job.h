@@ -3,7 +3,8 @@
  * Each connection to the helper's SOCK_SEQPACKET socket carries one job. agentd sends one message,
  * with the stream's descriptor if the job has one. The helper answers with any number of
  * struct volume_step in VOLUME_STEP_RUNNING, and then with a final one. It ends the job and its
- * processes when agentd closes the connection. */
+ * processes when agentd closes the connection. To a job with `instant`, agentd also sends one byte
+ * for each enum pass_stage that it decides: STAGE_FROZEN, STAGE_THAWED and STAGE_LAPSED. */
 #ifndef PLOYZ_MODEL_VOLUME_JOB_H
 #define PLOYZ_MODEL_VOLUME_JOB_H
 
@@ -50,6 +51,12 @@ enum job_kind {
 	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
 	JOB_SWAP,
 	JOB_SYNC, /* writes the entries of the directory to the disk */
+	/* Follows the writes to the disk of `path`, and sends one step when it has begun. It is
+	 * done at once if another job does so, or none can. */
+	JOB_TRACK,
+	/* Reads all files, and notes the blocks that differ from the sums of `listing`, and from
+	 * those of the listing `name` if that is set. It continues an audit that was interrupted. */
+	JOB_AUDIT,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
@@ -89,6 +96,10 @@ struct volume_job {
 	bool local;	/* JOB_SEND: the receiver is on this machine */
 	bool partial;	/* JOB_RECEIVE: the pass is the first, and `path` has a partial copy */
 	bool frozen;	/* no pass follows, and the writers wait: the volume is not synced */
+	bool tracked;	/* as in struct volume_send; a receiver also spares its disk */
+	/* JOB_SEND: it tries to capture an instant. JOB_DIGEST: it reports that instant. */
+	bool instant;
+	char *seed; /* JOB_DIGEST: it reads every file again, and hashes with this seed; or NULL */
 };
 /* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
  */

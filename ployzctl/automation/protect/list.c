@@ -228,6 +228,7 @@ static void add_standby(const struct listing *l, const char *object,
 	const struct head *head = snapshot_head(l->status->snapshot, site->ns)->head;
 	const struct head_volume *volume = head_volume(head, site->volume, NULL);
 	_cleanup_free_ char *times = pacing_text(row, head, volume);
+	const char *way = pacing_way(volume);
 	uint64_t taken_usec = 0;
 
 	if (add_stopped(l, object, row) || add_problem(l, object, PROBLEM_VOLUME_REWOUND, name) ||
@@ -241,8 +242,8 @@ static void add_standby(const struct listing *l, const char *object,
 		return;
 	}
 	add(l, object, true,
-	    xasprintf("its standby is %s old, and schedule %s refreshes it %s", age, row->name,
-		      times),
+	    xasprintf("its standby is %s old, and schedule %s refreshes it %s%s%s", age, row->name,
+		      times, way ? "; " : "", way ?: ""),
 	    failover_step(l, site));
 	last_item(l)->is_usual = streq(last_item(l)->next, NEXT_FAILOVER);
 	last_item(l)->is_paced = pacing_delay_usec(row, head, volume) > 0;

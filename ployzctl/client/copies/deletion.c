@@ -135,7 +135,7 @@ static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
 	request.ns = (char *)item->ns;
 	request.volume = (char *)item->volume;
 	request.generation = item->generation;
-	for (;;) {
+	for (bool has_told = false;;) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
 		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, item->machine, &request,
 				      CHANGE_USEC, &step, failure);
@@ -145,6 +145,10 @@ static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
 		if (step->state == VOLUME_STEP_FAILED)
 			return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
 					   step->reason ? step->reason : "no reason given");
+		if (step->reason && !has_told)
+			terminal_line(stderr, "waiting for a copy of volume %s/%s: %s", item->ns,
+				      item->volume, step->reason);
+		has_told |= step->reason != NULL;
 		if (await_pause(ctl, REMOVE_POLL_USEC))
 			return -EINTR;
 	}
@@ -183,7 +187,8 @@ static int delete_copy(const struct deletion *deletion, const struct inventory_i
 	_cleanup_free_ char *text = inventory_describe(item), *command = inventory_rm_command(item);
 	_cleanup_free_ char *hint = NULL;
 	_cleanup_(volume_shown_freep) struct volume_shown *shown = shown_of(deletion, item);
-	int r = ask_removal(ctl, item, (struct volume_remove){ .shown = shown }, &failure);
+	const struct volume_remove request = { .shown = shown, .uncompared = !deletion->prune };
+	int r = ask_removal(ctl, item, request, &failure);
 	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
 
 	if (r == 0 && ctl->options.json)

@@ -27,6 +27,7 @@ static enum harm harm_of(const struct problem *problem)
 		PROBLEM_FAILOVER_REFUSED,   PROBLEM_BACKUP_LACKS_ROOM,
 		PROBLEM_RESTORE_UNFINISHED, PROBLEM_OFFSITE_OVERDUE,
 		PROBLEM_OFFSITE_FORKED,	    PROBLEM_OFFSITE_LACKS_DATA,
+		PROBLEM_TRACKER_MISSED,
 	};
 	const enum problem_kind kind = problem_kind_of(problem);
 

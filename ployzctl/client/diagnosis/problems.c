@@ -171,6 +171,7 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	status_offsite_notes(status, notes);
 	readiness_held_notes(&status->workload, notes);
 	pacing_notes(status->snapshot, &status->timetable, notes);
+	pacing_way_notes(status->snapshot, notes);
 	status_nats_notes(status, notes);
 	status_abandoned_notes(status, notes);
 	status_restart_notes(status, notes);

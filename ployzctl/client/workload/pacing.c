@@ -59,6 +59,34 @@ char *pacing_text(const struct timetable_row *row, const struct head *head,
 	return xasprintf("%s, with a pause of %s", times, took);
 }
 
+/* --- the way of copying */
+
+const char *pacing_way(const struct head_volume *volume)
+{
+	const struct volume_pause *pause = volume->standby_pause ?: volume->backup_pause;
+
+	return pause ? pauses_tracking_text(pause->tracking) : NULL;
+}
+
+void pacing_way_notes(const struct snapshot *snapshot, struct problem_list *notes)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_volumes; j++) {
+			const struct head_volume *volume = &head->volumes[j];
+			const struct volume_pause *pause = volume->standby_pause ?: volume->backup_pause;
+
+			if (pause && pause->tracking && pause->tracking != TRACKING_ON)
+				problem_add(notes, PROBLEM_VOLUME_UNTRACKED,
+					    OBJECT_OF(head->ns, volume->name),
+					    next_step_new("run `ployzctl protect --dry-run` to see its pause"),
+					    "the pause of volume %s/%s grows with its size: %s",
+					    head->ns, volume->name, pacing_way(volume));
+		}
+	}
+}
+
 /* --- refusals */
 
 bool pacing_refusal(const struct head *head, const struct head_volume *volume,

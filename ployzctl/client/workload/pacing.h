@@ -14,6 +14,10 @@ bool pacing_waits(const struct timetable_row *row, const struct head *head,
 /* Returns "every 45m, with a pause of 8.8 s" or the like. The caller owns it. */
 char *pacing_text(const struct timetable_row *row, const struct head *head,
 		  const struct head_volume *volume);
+/* Returns how the volume's last standby or refused backup was read, and why; or NULL. */
+const char *pacing_way(const struct head_volume *volume);
+/* Adds a note for each volume whose standby is made by reading each changed file. */
+void pacing_way_notes(const struct snapshot *snapshot, struct problem_list *notes);
 /* Sets `failure` and returns true if the volume's last standby or backup was refused for its pause.
  */
 bool pacing_refusal(const struct head *head, const struct head_volume *volume,

@@ -36,7 +36,7 @@ copied_early() {
 
 # A new copy, which knows nothing of the earlier passes, takes over their files.
 continued() (
-	rm "$disk/sender-state/from$1" "$disk/sender-state/from$1.sums" "$disk/receiver-state/to$1.sums"
+	rm "$disk/sender-state/from$1" "$disk/sender-state/from$1.blocks" "$disk/receiver-state/to$1.blocks"
 	pass_partial=true copied "$1"
 )
 
