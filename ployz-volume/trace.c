@@ -53,8 +53,8 @@ static int put(const struct trace *trace, const char *name, const char *value)
 	return fd < 0 ? -errno : fd_write(fd, value, strlen(value));
 }
 
-/* The descriptor of free_buffer stays open, so that the kernel frees the buffer when this process
- * ends. Without `overwrite`, the events would not show an overflow. */
+/* Without `overwrite`, the events would not show an overflow. The buffer gets its size before it has
+ * a reader or a writer. */
 int trace_open(struct trace *trace, int tracefs)
 {
 	_cleanup_close_ int instances = lock_instances(tracefs);
@@ -62,7 +62,7 @@ int trace_open(struct trace *trace, int tracefs)
 	_cleanup_free_ char *size =
 		xasprintf("%ld", MAX2(BUFFERS_KB / sysconf(_SC_NPROCESSORS_ONLN), BUFFER_MIN_KB));
 	const char *const settings[][2] = {
-		{ "options/disable_on_free", "1" }, { "options/overwrite", "1" },
+		{ "options/overwrite", "1" },
 		{ "options/context-info", "0" },    { "buffer_size_kb", size },
 	};
 	int r = 0;
@@ -72,16 +72,15 @@ int trace_open(struct trace *trace, int tracefs)
 	if (mkdirat(instances, name, S_IRWXU) < 0)
 		return -errno;
 	trace->directory = openat(instances, name, O_PATH | O_CLOEXEC);
-	trace->events = openat(trace->directory, "trace_pipe", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	trace->power = openat(trace->directory, "tracing_on", O_WRONLY | O_CLOEXEC);
-	if (trace->events < 0 || trace->power < 0 ||
-	    openat(trace->directory, "free_buffer", O_WRONLY | O_CLOEXEC) < 0)
-		return -errno;
 	/* Only older kernels have this option, which costs time at each switch of tasks. */
 	put(trace, "options/record-cmd", "0");
 	for (size_t i = 0; r == 0 && i < ARRAY_SIZE(settings); i++)
 		r = put(trace, settings[i][0], settings[i][1]);
-	return r;
+	if (r < 0)
+		return r;
+	trace->events = openat(trace->directory, "trace_pipe", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	trace->power = openat(trace->directory, "tracing_on", O_WRONLY | O_CLOEXEC);
+	return trace->events < 0 || trace->power < 0 ? -errno : 0;
 }
 
 int trace_enable(const struct trace *trace, const char *event, const char *filter)

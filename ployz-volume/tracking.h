@@ -38,7 +38,7 @@ int device_count(const struct device *device, struct counts *ret);
 int trace_mount(void);
 /* Removes the instances that no tracker uses. */
 void trace_sweep(void);
-/* An instance of tracefs. It stops tracing when its process ends. */
+/* An instance of tracefs. It overwrites its buffer from the end of its process until a sweep. */
 struct trace {
 	int directory, events, power;
 };

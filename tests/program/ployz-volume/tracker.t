@@ -74,8 +74,11 @@ set_tracing tracing_on 1
 reads_in_full 'a write that only the disk has counted' 'the disk has counted more'
 
 kill -STOP "$tracker_pid"
-set_tracing buffer_size_kb 8
-dd if=/dev/urandom of="$from/table" bs=4K count=3000 seek=2000 oflag=direct conv=notrunc status=none
+# shellcheck disable=SC2046,SC2086 # lists of paths
+until grep -q '^overrun: [1-9]' $(printf '%s/per_cpu/cpu*/stats\n' $instances); do
+	dd if=/dev/urandom of="$from/table" bs=512 count=20000 seek=20000 oflag=direct conv=notrunc status=none ||
+		bail 'cannot write the table'
+done
 kill -CONT "$tracker_pid"
 reads_in_full 'an overflow' 'the buffer of the trace has overflowed'
 
