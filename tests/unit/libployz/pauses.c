@@ -28,16 +28,24 @@ static void record(const struct words *options, _unused_ const char *const *inpu
 		   struct strbuf *result)
 {
 	const struct volume_pause last = { .took = usec_of(options, "last"),
-					   .refused = word(options, "refused") };
-	const uint64_t usec =
-		pauses_recorded_usec(last.took ? &last : NULL, usec_of(options, "ms"));
+					   .refused = word(options, "refused"),
+					   .exceeded = word(options, "exceeded") };
+	const struct volume_pause next = pauses_record(
+		last.took ? &last : NULL, usec_of(options, "ms"), usec_of(options, "estimate"));
 
-	put_number(result, "", (int64_t)(usec / MS));
+	put_number(result, "", (int64_t)(next.took / MS));
+	put(result, next.exceeded ? "exceeded" : NULL);
 }
 
 static const struct row records[] = {
 	{ "the first pause is recorded", { "ms=700" }, "700" },
-	{ "so is a longer one", { "last=4000 ms=4001" }, "4001" },
+	{ "so is a longer one that was estimated", { "last=4000 estimate=4001 ms=4001" }, "4001" },
+	{ "one stall is not", { "last=300 estimate=200 ms=10000" }, "300 exceeded" },
+	{ "beyond its estimate", { "last=300 estimate=400 ms=10000" }, "400 exceeded" },
+	{ "also as the first pause", { "estimate=400 ms=401" }, "400 exceeded" },
+	{ "or after a refusal", { "last=40000 refused estimate=400 ms=10000" }, "400 exceeded" },
+	{ "a second one is", { "last=400 exceeded estimate=400 ms=10000" }, "10000" },
+	{ "a usual pause between them forgets the first", { "last=400 exceeded ms=390" }, "400" },
 	{ "one that is a quarter shorter changes nothing", { "last=4000 ms=3000" }, "4000" },
 	{ "a still shorter one does", { "last=4000 ms=2999" }, "2999" },
 	{ "any pause replaces a refusal", { "last=4000 refused ms=3999" }, "3999" },
