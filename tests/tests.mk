@@ -108,6 +108,8 @@ need-browser:
 need-kernel: need-system
 	@$(PACKAGES_FOR) kernel
 	@[ "$$(uname -m)" != x86_64 ] || { tests/setup/kernel -l $(LOG) $(BUILD)/kernel && \
+		tests/setup/disk-kernel -l $(LOG) bookworm $(BUILD)/kernel-bookworm && \
+		tests/setup/disk-kernel -l $(LOG) trixie $(BUILD)/kernel-trixie && \
 		BUILD=$(BUILD) tests/setup/tree virtual 13 >/dev/null; }
 
 need-other-debians: need-system

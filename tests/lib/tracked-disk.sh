@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # tests/lib/volume-helper.sh sets $disk and $sender
-# A volume on its own disk, its tracker, and two copies that take turns. Sourced after tests/lib/volume-helper.sh.
+# A volume on its own disk, its tracker, and two copies that take turns. The disk is a loop device, or in a virtual
+# machine GUEST_DISK, which is overwritten. Sourced after tests/lib/volume-helper.sh.
 
 mounted=$disk/mounted from=$disk/mounted/volume copies=$disk/copies tracefs=$work/tracefs
 
@@ -8,7 +9,8 @@ mounted=$disk/mounted from=$disk/mounted/volume copies=$disk/copies tracefs=$wor
 disk_new() {
 	disk_end
 	mkdir -p "$mounted" "$copies"
-	truncate -s 400M "$disk/image" && "mkfs.$1" -q "$disk/image" && mount -o "loop${2:+,$2}" "$disk/image" "$mounted" ||
+	truncate -s 600M "$disk/image" && "mkfs.$1" -q "${GUEST_DISK:-$disk/image}" &&
+		mount -n ${2:+-o "$2"} "${GUEST_DISK:-$disk/image}" "$mounted" ||
 		bail "cannot make a disk with $1"
 	mkdir "$from"
 }

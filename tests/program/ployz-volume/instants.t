@@ -13,7 +13,7 @@ apart "$0"
 HALF=$((${FREEZES:-30} / 2))
 
 is_right() { # is_right NAME
-	instants $HALF 4000
+	instants $HALF "${PAUSE_USEC:-4000}"
 	like "$out" "^freezes=$HALF .* missed=0 .*wrong=0$" "$1: no wrong block in $HALF freezes"
 	ok '  whose passes have trusted the tracker' test "$(echo "$out" | sed -n 's/.*trusted=\([0-9]*\).*/\1/p')" -ge $HALF
 	diag "$(echo "$out$err" | tail -n 20)"
