@@ -1,6 +1,6 @@
 #!/bin/sh
 # test: gate, 25 s
-[ -e /dev/vda3 ] || { echo "1..0 # SKIP debugging"; exit 0; }
+[ -e /sys/module/9p ] && [ -e /dev/vda3 ] || { echo "1..0 # SKIP debugging"; exit 0; }
 # The tracker proves itself, or is not used: each fault is planted, and the next copies are still right.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -136,14 +136,15 @@ job audit "$copies/2" '"listing":"got2","standby":"m2"' >/dev/null
 like "$(swap)" '"suspect":"it has not passed its audit"' 'and compares all files after any other'
 
 tracking() {
-	job "$1" "$from" | sed -n 's/.*"tracking":"\([a-z-]*\)".*/\1/p'
+	timeout 60 "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"$1\",\"path\":\"$from\"}" | sed -n 's/.*"tracking":"\([a-z-]*\)".*/\1/p'
 }
 is "$(tracking measure)" on 'a measurement reports that the volume can be tracked'
 disk_new ext4 data=journal
 is "$(tracking measure) $(tracking track)" 'journal journal' 'data=journal is not'
 disk_new ext4
-chattr +j "$from"
-is "$(tracking measure) $(tracking track) $(tracking measure)" 'on canary canary' 'nor is a disk whose canary has no address'
+echo 0 >"/sys/dev/block/$(stat -c %Hd:%Ld "$from")/queue/iostats"
+is "$(tracking measure) $(tracking track) $(tracking measure)" 'on canary canary' 'nor is a disk that has not counted the canary'
+echo 1 >"/sys/dev/block/$(stat -c %Hd:%Ld "$from")/queue/iostats"
 disk_new xfs
 is "$(tracking measure) $(tracking track)" 'file-system file-system' 'nor is XFS'
 done_testing
