@@ -19,7 +19,7 @@ make_initrd() { # make_initrd KERNEL
 	/bin/busybox --install -s /bin
 	for module in /modules/*; do insmod \$module; done
 	mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
-	exec chroot /host /usr/bin/env -C $PWD BUILD=$BUILD PATH=/usr/sbin:/usr/bin tests/hosts/kernel/tracker-guest
+	exec switch_root /host /usr/bin/env -C $PWD BUILD=$BUILD PATH=/usr/sbin:/usr/bin tests/hosts/kernel/tracker-guest
 	END
 	chmod +x "$work/root/init"
 	(cd "$work/root" && find . | cpio --quiet -o -H newc) >"$work/initrd"
