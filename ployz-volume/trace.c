@@ -22,18 +22,26 @@ int trace_mount(void)
 	return event < 0 ? -1 : fd_steal(&top);
 }
 
-/* The lock keeps a sweep from removing an instance whose files are not open yet. */
-static int lock_instances(int tracefs)
+static int open_locked(int parent, const char *name, int lock)
 {
-	_cleanup_close_ int fd = openat(tracefs, "instances", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	_cleanup_close_ int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-	return fd < 0 || flock(fd, LOCK_EX) < 0 ? -errno : fd_steal(&fd);
+	return fd < 0 || flock(fd, lock) < 0 ? -errno : fd_steal(&fd);
 }
 
-/* The kernel refuses to remove an instance that has an open file. */
+/* This lock keeps a sweep from an instance that its tracker has not locked yet. */
+static int lock_instances(int tracefs)
+{
+	return open_locked(tracefs, "instances", LOCK_EX);
+}
+
 static int remove_instance(int instances, const char *name)
 {
-	unlinkat(instances, name, AT_REMOVEDIR);
+	const int fd = open_locked(instances, name, LOCK_EX | LOCK_NB);
+
+	closep(&fd);
+	if (fd >= 0 && unlinkat(instances, name, AT_REMOVEDIR) < 0)
+		log_errno(LOG_WARNING, -errno, "cannot remove the instance %s of tracefs", name);
 	return 0;
 }
 
@@ -71,7 +79,7 @@ int trace_open(struct trace *trace, int tracefs)
 		return instances;
 	if (mkdirat(instances, name, S_IRWXU) < 0)
 		return -errno;
-	trace->directory = openat(instances, name, O_PATH | O_CLOEXEC);
+	trace->directory = open_locked(instances, name, LOCK_SH);
 	/* Only older kernels have this option, which costs time at each switch of tasks. */
 	put(trace, "options/record-cmd", "0");
 	for (size_t i = 0; r == 0 && i < ARRAY_SIZE(settings); i++)
