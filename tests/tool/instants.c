@@ -98,7 +98,10 @@ static void compare(const struct map *truth, const char *to)
 		const struct entry *wanted = i->value, *got = map_get(&copy, i->key);
 
 		if (!got || !streq(got->metadata, wanted->metadata)) {
-			wrong(i->key, got ? got->metadata : "it is missing");
+			_cleanup_free_ char *both =
+				xasprintf("%s instead of %s", got ? got->metadata : "nothing", wanted->metadata);
+
+			wrong(i->key, both);
 			continue;
 		}
 		for (size_t at = 0; at < wanted->size; at += PAGE)

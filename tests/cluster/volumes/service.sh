@@ -25,6 +25,12 @@ machines_start() {
 	watch_start
 }
 
+# untrack MACHINE: its tracker counts as refused, so that its volumes are frozen for a whole pass.
+untrack() {
+	mkdir -p "$lab/$1/state/volume"
+	: >"$lab/$1/state/volume/tracker.$(stat -c %Hd:%Ld "$lab/$1/engine").refused"
+}
+
 # --- namespaces
 
 # journal_manifest NAMESPACE MACHINES: prints a manifest to which more services can be appended.
