@@ -338,13 +338,14 @@ static int send_contents(struct sending *s, const struct change *change, int fd,
 				 .fn = patch_add_block,
 				 .userdata = &s->patch,
 				 .uncached = is_read_once(s, &delta->st) };
-	const uint64_t since_usec = delta->st.st_ino == change->inode ? change->since_usec : 0;
+	const struct seen unchanged =
+		delta->st.st_ino == change->inode ? change->unchanged : (struct seen){};
 	_cleanup_(spans_clear) struct spans lacking = {};
 	struct summary summary;
 	int r = 0;
 
 	if (job->tracked)
-		r = source_find_delta(s->source, fd, since_usec, job->final, delta);
+		r = source_find_delta(s->source, fd, unchanged, job->final, delta);
 	else
 		spans_add(&delta->blocks, 0, block_count(delta->st.st_size));
 	r = r ?: plan_patch(s, delta, &summary, &lacking) ?: begin_file(s, delta, &summary, known);
@@ -407,6 +408,9 @@ static int send_file(struct sending *s, const struct change *change, int64_t *si
 		r = put(s, (struct frame){ .kind = FRAME_SKIP }, NULL);
 	else if (fd >= 0)
 		r = send_contents(s, change, fd, known, &delta);
+	/* A directory above it may have another name, and the old one again at the next listing. */
+	if (r == 0 && (fd < 0 || delta.st.st_ino != change->inode))
+		r = listing_repeat(s->changes, change);
 	if (r < 0)
 		return r;
 	if (fd >= 0)

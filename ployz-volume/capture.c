@@ -82,7 +82,7 @@ static int find_delta(const struct capturing *c, int fd, struct delta *ret)
 	const struct layout none = {};
 
 	if (!file->is_read && !file->is_whole)
-		return source_find_delta(c->source, fd, file->since_usec, true, ret);
+		return source_find_delta(c->source, fd, file->unchanged, true, ret);
 	return delta_find(&c->source->tracker, fd, file->is_read ? &file->delta.layout : &none, ret);
 }
 
@@ -117,20 +117,21 @@ static int read_file(struct capturing *c, const struct image_entry *entry)
 /* --- one step */
 
 /* The writeback of all files begins here, so that the step waits for the disk only once. */
-static int on_file(const struct image_entry *entry, bool is_changed, bool is_moved, void *userdata)
+static int on_file(const struct image_entry *entry, const struct image_entry *old, void *userdata)
 {
 	struct capturing *c = userdata;
 	const struct stat *st = &entry->st;
+	const bool is_known = capture_find(c->capture, st->st_dev, st->st_ino);
 	struct captured_file *file = nullptr;
 	_cleanup_close_ int fd = -1;
 
-	if (!is_changed && !capture_find(c->capture, st->st_dev, st->st_ino))
+	if (entry == old && !is_known)
 		return 0;
-	if (!capture_find(c->capture, st->st_dev, st->st_ino) && !is_moved)
-		file_of(c->capture, st->st_dev, st->st_ino)->since_usec = c->capture->base.begun_usec;
 	file = file_of(c->capture, st->st_dev, st->st_ino);
-	file->is_read &= file->is_whole || !is_moved;
-	file->is_whole |= is_moved;
+	if (old && !is_known)
+		file->unchanged = (struct seen){ old->st.st_ctim, c->capture->base.begun_usec };
+	file->is_read &= file->is_whole || old;
+	file->is_whole |= !old;
 	if (file->is_read && file->is_settled && time_equal(file->delta.st.st_ctim, st->st_ctim))
 		return 0;
 	*array_add(c->due, c->n_due) = entry;
@@ -166,7 +167,7 @@ static int want(const struct change *change, void *userdata)
 	if (!change->regular)
 		return 0;
 	file = file_of(c->capture, change->device, change->inode);
-	file->since_usec = change->since_usec;
+	file->unchanged = change->unchanged;
 	file->is_whole |= change->absent;
 	spans_add(&c->wanted, change->inode, change->inode + 1);
 	return c->capture->count > BYTES_MAX / BLOCK_BYTES ? -EFBIG : 0;

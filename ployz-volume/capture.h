@@ -22,8 +22,9 @@ struct image {
 };
 /* Scans SANDBOX_VOLUME, which is the working directory afterwards, into a file in `state`. */
 int image_scan(struct image *image, int state, struct failure *failure);
-/* `is_changed`: the base may have other metadata. `is_moved`: it has another file at that path. */
-typedef int (*image_file_fn)(const struct image_entry *entry, bool is_changed, bool is_moved,
+/* `old` is the base's entry for that file at that path: `entry` itself if that is unchanged, and
+ * nullptr if there is none. */
+typedef int (*image_file_fn)(const struct image_entry *entry, const struct image_entry *old,
 			     void *userdata);
 /* Makes an image of the present tree from `base`, which must be a scan and outlive it. It examines
  * only the `examined` inodes, or all if that is nullptr, and calls `fn` for their regular files. */
@@ -45,7 +46,7 @@ struct captured_file {
 	struct delta delta; /* since the file's sums */
 	struct block *blocks; /* those of the delta that are not zeros, in their order */
 	size_t count;
-	uint64_t since_usec; /* as in struct change */
+	struct seen unchanged; /* as in struct change */
 	bool is_whole;	     /* the receiver may lack the file, so all its blocks are needed */
 	bool is_read;
 	bool is_settled; /* any later change gives it another ctime */

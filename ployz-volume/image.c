@@ -189,7 +189,8 @@ static int revise_listed(struct revision *v, const char *directory)
 	return r;
 }
 
-static int revise_changed(struct revision *v, const char *path, const struct stat *st, bool is_moved)
+static int revise_changed(struct revision *v, const char *path, const struct stat *st,
+			  const struct image_entry *old)
 {
 	struct image_entry *entry = nullptr;
 	const int r = entry_new(path, path, st, &entry);
@@ -203,7 +204,7 @@ static int revise_changed(struct revision *v, const char *path, const struct sta
 		return -EFBIG;
 	if (S_ISDIR(st->st_mode))
 		return revise_listed(v, path);
-	return S_ISREG(st->st_mode) ? v->fn(entry, true, is_moved, v->userdata) : 0;
+	return S_ISREG(st->st_mode) ? v->fn(entry, old, v->userdata) : 0;
 }
 
 /* `listed` is the inode that the directory has under this name, or 0 if that has not changed. */
@@ -218,13 +219,13 @@ static int revise(struct revision *v, const char *path, ino_t listed)
 	if (is_examined && lstat(path, &st) < 0)
 		return verdict_is_race(errno) ? 0 : -errno;
 	if (is_examined && (!old || old->st.st_ino != st.st_ino))
-		return revise_changed(v, path, &st, true);
+		return revise_changed(v, path, &st, nullptr);
 	if (is_examined && (is_young || !time_equal(old->st.st_ctim, st.st_ctim)))
-		return revise_changed(v, path, &st, false);
+		return revise_changed(v, path, &st, old);
 	keep(v->image, old);
 	if (S_ISDIR(old->st.st_mode))
 		return revise_known(v, old);
-	return is_examined && S_ISREG(old->st.st_mode) ? v->fn(old, false, false, v->userdata) : 0;
+	return is_examined && S_ISREG(old->st.st_mode) ? v->fn(old, old, v->userdata) : 0;
 }
 
 int image_revise(struct image *image, const struct image *base, const struct spans *examined,

@@ -33,7 +33,7 @@ enum {
 struct record {
 	uint64_t device, inode;
 	struct timespec ctime;
-	uint64_t since_usec; /* as in struct change */
+	struct seen unchanged; /* as in struct change */
 	uint32_t flags;
 	uint32_t length; /* of the path, which follows the record */
 };
@@ -157,11 +157,11 @@ static void inherit(const struct merge *m, const struct stat *st, struct record 
 	const struct record *old = &m->old.record;
 
 	if (!(record->flags & SENT))
-		record->since_usec = m->changes->begun_usec;
+		record->unchanged = (struct seen){ st->st_ctim, m->changes->begun_usec };
 	else if (!same_inode(old, st) || (old->flags & (m->old.committed ? GONE : GONE | ABSENT)))
 		record->flags |= ABSENT;
 	else
-		record->since_usec = old->since_usec;
+		record->unchanged = old->unchanged;
 }
 
 /* A write() sets the ctime when it begins, so no later listing would notice the rest of a slow one.
@@ -193,7 +193,7 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 {
 	struct merge *m = userdata;
 	const struct stat *st = &entry->st;
-	struct record record = { st->st_dev, st->st_ino, st->st_ctim, 0, SENT | ABSENT,
+	struct record record = { st->st_dev, st->st_ino, st->st_ctim, {}, SENT | ABSENT,
 				 (uint32_t)strlen(entry->path) };
 
 	if (m->renamed && !str_starts(entry->path, m->renamed))
@@ -239,6 +239,7 @@ int spool_rewind(FILE *file)
 int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 {
 	struct reader new;
+	off_t position = 1;
 	int r = spool_rewind(changes->listing);
 
 	for (reader_start(&new, changes->listing); r == 0 && new.valid; reader_next(&new)) {
@@ -248,7 +249,8 @@ int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 			.device = record->device,
 			.inode = record->inode,
 			.ctime = record->ctime,
-			.since_usec = record->since_usec,
+			.unchanged = record->unchanged,
+			.position = position,
 			.absent = record->flags & ABSENT,
 			.regular = record->flags & REGULAR,
 			.empty = record->flags & EMPTY,
@@ -261,8 +263,21 @@ int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 		    (change.linked &&
 		     inodes_contain(&changes->linked, record->device, record->inode)))
 			r = fn(&change, userdata);
+		position += (off_t)(sizeof(*record) + record->length);
 	}
 	return r == 0 && ferror(changes->listing) ? -EIO : r;
+}
+
+int listing_repeat(const struct changes *changes, const struct change *change)
+{
+	const off_t offset = change->position + (off_t)offsetof(struct record, flags);
+	const int fd = fileno(changes->listing);
+	uint32_t flags = 0;
+
+	if (pread(fd, &flags, sizeof(flags), offset) < 0)
+		return -errno;
+	flags |= YOUNG;
+	return pwrite(fd, &flags, sizeof(flags), offset) < 0 ? -errno : 0;
 }
 
 /* Returns NULL with errno set on failure. */

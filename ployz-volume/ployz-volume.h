@@ -356,12 +356,18 @@ struct changes {
  * one in which the changes are pending. */
 int listing_compare(int state, const char *name, const struct tree *tree, struct changes *changes,
 		    struct failure *failure);
+/* A file still had this ctime at that time of the tracker's clock. */
+struct seen {
+	struct timespec ctime;
+	uint64_t usec; /* 0: nothing is known */
+};
 /* An entry that the pass must send, as the listing has it. */
 struct change {
 	const char *path;
 	uint64_t device, inode;
 	struct timespec ctime;
-	uint64_t since_usec; /* the sums of the file were still true at this time; 0: not known */
+	struct seen unchanged; /* by the last listing in which it had not changed */
+	off_t position;	       /* in the listing */
 	bool absent;	     /* the receiver may lack this file at this path */
 	bool regular, empty;
 	bool linked;	 /* it has several names */
@@ -371,6 +377,8 @@ struct change {
 typedef int (*change_fn)(const struct change *change, void *userdata);
 /* Calls `fn` in the order of the scan. Returns 0, or the first negative errno. */
 int listing_each(const struct changes *changes, change_fn fn, void *userdata);
+/* Has the next pass send the entry again. Returns 0 or a negative errno. */
+[[nodiscard]] int listing_repeat(const struct changes *changes, const struct change *change);
 /* Makes a temporary file readable from its start. Returns a negative errno if a write has failed.
  */
 [[nodiscard]] int spool_rewind(FILE *file);

@@ -29,8 +29,9 @@ int source_list(const struct source *source, const struct image *image, struct c
 			       changes, failure);
 }
 
-/* A ctime that has gone back shows a disk that has, without a write that the tracker could see. */
-int source_find_delta(struct source *source, int fd, uint64_t since_usec, bool confirms,
+/* The sums were true for as long as the file kept their ctime, so the tracker need not remember the
+ * time before. A ctime that has gone back shows a disk that has, which the tracker cannot see. */
+int source_find_delta(struct source *source, int fd, struct seen unchanged, bool confirms,
 		      struct delta *ret)
 {
 	_cleanup_(layout_clear) struct layout before = {};
@@ -41,7 +42,8 @@ int source_find_delta(struct source *source, int fd, uint64_t since_usec, bool c
 
 	if (r == 0 && summary.mark_usec && summary.ctime.tv_sec <= st.st_ctim.tv_sec) {
 		r = sums_get_layout(&source->sums, &summary, &before);
-		before.mark_usec = MAX2(before.mark_usec, since_usec);
+		if (time_equal(summary.ctime, unchanged.ctime))
+			before.mark_usec = MAX2(before.mark_usec, unchanged.usec);
 	}
 	r = r ?: delta_find(&source->tracker, fd, &before, ret);
 	if (r < 0 || !confirms || !source->audit.state.finished)

@@ -163,7 +163,7 @@ static int serve(struct tracker *t, size_t client)
 	if (r < 0)
 		return r;
 	answer.known = history_written(question.inodes ? &t->changed : &t->written, &layout, &offsets);
-	answer.known &= !question.inodes || t->follows_inodes;
+	answer.known &= question.since_usec <= t->now_usec && (!question.inodes || t->follows_inodes);
 	answer.count = offsets.count;
 	answer.mark_usec = t->asked_usec = t->now_usec;
 	return fd_write(fd, &answer, sizeof(answer)) == 0 &&

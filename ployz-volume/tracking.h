@@ -172,7 +172,7 @@ int source_list(const struct source *source, const struct image *image, struct c
 		struct failure *failure);
 /* Finds the changes of a file since its sums. With `confirms`, the writers are stopped or about to
  * be frozen, and the delta includes the suspects of a finished audit. */
-int source_find_delta(struct source *source, int fd, uint64_t since_usec, bool confirms,
+int source_find_delta(struct source *source, int fd, struct seen unchanged, bool confirms,
 		      struct delta *ret);
 /* Takes a file that has been sent. Reports a miss if the tracker still has no write for one of the
  * suspects that are `differing`. */

@@ -55,6 +55,16 @@ static int list_changes(const struct source *source, const struct image *image,
 	return r;
 }
 
+/* rsync may have found another entry at the path, or none. */
+static int repeat_if_moved(const struct change *change, void *changes)
+{
+	struct stat st;
+
+	if (change->young || (lstat(change->path, &st) == 0 && st.st_ino == change->inode))
+		return 0;
+	return listing_repeat(changes, change);
+}
+
 static int commit(struct source *source, const struct changes *changes, bool has_confirmed,
 		  struct failure *failure)
 {
@@ -81,7 +91,12 @@ static int send_tree(struct source *source, struct failure *failure)
 	/* The listing stays pending, so the next pass repeats all of this one. */
 	if (r == VERDICT_ABANDONED && !work->job->final)
 		return work_excuse_abandoned(work, failure);
-	return r < 0 ? r : commit(source, &changes, work->job->final, failure);
+	if (r < 0)
+		return r;
+	r = work->job->final ? 0 : listing_each(&changes, repeat_if_moved, &changes);
+	if (r < 0)
+		return fail_errno(failure, -r, "store the listing of the volume");
+	return commit(source, &changes, work->job->final, failure);
 }
 
 static int send_instant(struct source *source, const struct capture_state *capture,

@@ -8,6 +8,7 @@
 static constexpr size_t RECORD_MAX_BYTES = 16384;
 static constexpr uint64_t POLL_USEC = 1'000'000;
 static constexpr uint64_t RETRY_USEC = 600'000'000;
+static constexpr unsigned FOREIGN_ATTEMPTS = 3;
 
 struct original {
 	struct volume_copy copy; /* in a takeover: only the name of the new volume */
@@ -19,6 +20,7 @@ struct original {
 	struct agentd *agentd;
 	struct job *job;
 	uint64_t retry_usec;
+	unsigned failures;
 };
 #define TEXT(member) FIELD(struct original, member, CODEC_STRING, .flags = CODEC_REQUIRED, .max = PATH_MAX)
 static const struct codec_field original_fields[] = {
@@ -128,8 +130,12 @@ static void on_read(const struct volume_step *step, void *userdata)
 	switch (original_judge(step, original->digest, original->contents)) {
 	case ORIGINAL_READING:
 	case ORIGINAL_UNREAD:
-		log_warning("cannot compare %s with what was sent: %s; retrying in 10 min",
-			    original->path, step->reason);
+		original->failures++;
+		log_warning("cannot compare %s with what was sent: %s; %s", original->path,
+			    step->reason,
+			    original->is_foreign && original->failures == FOREIGN_ATTEMPTS
+				    ? "giving up"
+				    : "retrying in 10 min");
 		listings_forget(original->agentd, original->listing);
 		original->retry_usec = boot_now_usec() + RETRY_USEC;
 		break;
@@ -164,8 +170,8 @@ static bool advance(struct original *original)
 				       ? locks_held(locks_get(&agentd->locks, copy->ns), copy->deploy,
 						    boot_now_usec())
 				       : record && record->state == COPY_SEALED;
-	/* Ployz deletes no source of a takeover, so that needs no record after one attempt. */
-	const bool is_over = original->is_foreign ? original->differs || original->retry_usec
+	/* Ployz deletes no source of a takeover, but the operator may have. */
+	const bool is_over = original->is_foreign ? original->differs || original->failures == FOREIGN_ATTEMPTS
 						  : !record || record->state != COPY_REPLACED;
 
 	if (!is_moving && is_over) {
@@ -199,7 +205,7 @@ enum original_state comparisons_state(struct agentd *agentd, const struct volume
 			continue;
 		if (original->differs)
 			return ORIGINAL_DIFFERS;
-		return original->retry_usec && !original->job ? ORIGINAL_UNREAD : ORIGINAL_READING;
+		return original->failures && !original->job ? ORIGINAL_UNREAD : ORIGINAL_READING;
 	}
 	return ORIGINAL_EQUAL;
 }

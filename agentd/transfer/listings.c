@@ -7,6 +7,8 @@
  *
  * Every file is read on both sides once a day, to find silent damage. For a tracked volume that is
  * an audit, which runs beside the refreshes. The next refresh of each listing takes its result. */
+#include <systemd/sd-id128.h>
+
 #include "agentd/agentd.h"
 #include "agentd/transfer/transfer.h"
 
@@ -84,13 +86,20 @@ static char *key_of(const struct transfer *transfer, const char *deploy, const c
 	return xasprintf("%s %s %d", deploy, name, !!transfer->order->origin);
 }
 
+/* A deploy may continue after a restart of agentd, with the same listing. After a boot it gets
+ * another, because the tracker's clock begins again. */
 void listings_begin(struct transfer *transfer)
 {
 	_cleanup_free_ char *key =
 		key_of(transfer, transfer->order->command.deploy, transfer->name);
+	_cleanup_free_ char *name = NULL;
+	sd_id128_t boot;
 
+	if (sd_id128_get_boot(&boot) < 0)
+		arc4random_buf(&boot, sizeof(boot));
+	name = xasprintf("%s " SD_ID128_FORMAT_STR, key, SD_ID128_FORMAT_VAL(boot));
 	free(transfer->listing);
-	transfer->listing = hash_hex(key, strlen(key));
+	transfer->listing = hash_hex(name, strlen(name));
 	transfer->listing_usec = time_now_usec();
 	free(steal(transfer->continues));
 }

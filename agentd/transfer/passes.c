@@ -233,6 +233,8 @@ static void begin_pass(struct transfer *transfer, const struct volume_send *send
 	transfer->complete = false;
 	transfer->stage = STAGE_PREPARING;
 	transfer->pause_usec = 0;
+	/* The passes of an earlier agentd may have trusted its tracker. */
+	transfer->has_trusted |= send->tracked && send->ticket.pass > transfer->passes + 1;
 	if (!readable)
 		transfer_fail(transfer, NEXT_STATUS, "the copy is %s", copy_state_names[state]);
 	else if (send->final && !is_still(transfer) && transfer->freeze)

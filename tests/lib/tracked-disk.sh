@@ -40,6 +40,30 @@ instants() {
 	run "$BUILD/tool/instants" "$sender" "$from" "$copies" "$@"
 }
 
+change() { # change BLOCK [FILE [COUNT]]
+	dd if=/dev/urandom of="$from/${2:-table}" bs=8K count="${3:-1}" seek="$1" conv=notrunc,fsync status=none
+}
+
+read_kb() {
+	awk '{ print int($3 / 2) }' "/sys/dev/block/$(stat -c %Hd:%Ld "$from")/stat"
+}
+
+uncache() {
+	dd if="$from/table" iflag=nocache count=0 status=none
+}
+
+audit() {
+	run job audit "$from" '"listing":"sent1","name":"sent2"'
+}
+
+# round [RATE]: makes a pass without a freeze to the first copy.
+round() {
+	mkdir -p "$copies/1"
+	"$BUILD/tool/volume-job" "$sender" \
+		"{\"kind\":\"send\",\"path\":\"$from\",\"listing\":\"sent1\",\"tracked\":true,\"rate\":${1:-0}}" \
+		"$sender" "{\"kind\":\"receive\",\"path\":\"$copies/1\",\"listing\":\"got1\",\"tracked\":true}"
+}
+
 helper_start sender
 helper_pid=$started
 mkdir "$tracefs"

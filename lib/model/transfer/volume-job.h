@@ -48,7 +48,8 @@ enum job_kind {
 	 * files than the host has at their source. */
 	JOB_VIEW,
 	/* Exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`. With
-	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`. */
+	 * `listing`, `suspect` is a reason not to trust its sums for the files of `source`, and
+	 * `audited` reports an audit that has finished, and is now removed. */
 	JOB_SWAP,
 	JOB_SYNC, /* writes the entries of the directory to the disk */
 	/* Follows the writes to the disk of `path`, and sends one step when it has begun. It is

@@ -51,6 +51,7 @@ disturbed() {
 }
 
 machines_start 1
+untrack m1
 gateway=$(address m1):80
 DOCKER_HOST=unix://$lab/m1/run/docker.sock
 journal_manifest shop m1 | journal_deploy shop

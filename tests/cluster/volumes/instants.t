@@ -50,12 +50,17 @@ has_paused() {
 	[ -n "$(pauses)" ]
 }
 
+stop_at_pause() { # stop_at_pause PID
+	engine_api GET /events --no-buffer -G -d "since=$began" --data-urlencode 'filters={"event":["pause"]}' |
+		{ read -r _ && kill -STOP "$1" && echo stopped; }
+}
+
 ends_well() {
 	within 90 ctl_ended "$work/out" && [ "$(ctl_code "$work/out")" -eq 0 ] || wrong "the command fails: $(cat "$work/out")"
 }
 
 has_new_agentd() { # has_new_agentd MACHINE PID
-	[ "$(cat "$lab/$1/run/agentd.pid")" != "$2" ] && on "$1" volume ls && on "$1" status
+	[ "$(cat "$lab/$1/run/agentd.pid")" != "$2" ] && on "$1" volume ls && ! is_unlisted "$1"
 }
 
 restart_agentd() { # restart_agentd MACHINE
@@ -121,14 +126,9 @@ case_result 'the watchdog thaws the writers of a job that stalls, and the next f
 stalls volume snapshot shop --name never
 agentd=$(of_m1 -x agentd)
 began=$(date +%s.%N)
-start "$work/stopper" perl -e 'my ($agentd, $group) = @ARGV;
-	my @files = ("/sys/fs/cgroup/freezer$group/freezer.state", "/sys/fs/cgroup$group/cgroup.events");
-	print "watching\n"; $| = 1;
-	select undef, undef, undef, 0.001 until grep { open my $file, "<", $_ and grep /^(FROZEN|frozen 1)/, <$file> } @files;
-	kill STOP => $agentd' "$agentd" "$(sed -n 's/^[0-9]*:\(freezer\)\?:\(.*\)/\2/p' "/proc/$(pgrep -x testsvc)/cgroup" | head -n 1)"
-within 30 grep -q watching "$work/stopper"
+start "$work/stopper" stop_at_pause "$agentd"
 kill -CONT "$engine"
-within 30 gone "$started" || wrong 'the container is not frozen'
+within 30 grep -q stopped "$work/stopper" || wrong 'the container is not frozen'
 ! has_paused || wrong 'the container is thawed before the kill'
 # shellcheck disable=SC2046 # a list of pids
 kill -KILL "$agentd" $(of_m1 -x ployz-volume)

@@ -76,6 +76,7 @@ follows_doctor() {
 
 disks_make m1
 machines_start 2
+untrack m1
 gateway=$(address m1):80
 DOCKER_HOST=unix://$lab/m1/run/docker.sock
 large_on shop m1 1 'max_pause: 1s'
