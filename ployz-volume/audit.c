@@ -1,5 +1,5 @@
-/* Keeps the progress and the findings of a listing's audit in a file: a struct audit_state, and then
- * spans whose numbers are an inode and a block. On ext4, each of the two has 32 bits. */
+/* Keeps the progress and the findings of a listing's audit in a file: a struct audit_state, and
+ * then spans whose numbers are an inode and a block. On ext4, each of the two has 32 bits. */
 #include <fcntl.h>
 
 #include "ployz-volume/tracking.h"
@@ -84,10 +84,12 @@ int audit_save(const struct audit *audit)
 	if (ftruncate(audit->fd, 0) < 0)
 		return -errno;
 	return write_spans(audit->fd, &audit->suspects, sizeof(audit->state))
-		       ?: place_bytes(audit->fd, (const char *)&audit->state, sizeof(audit->state), 0);
+		       ?: place_bytes(audit->fd, (const char *)&audit->state, sizeof(audit->state),
+				      0);
 }
 
-int audit_append(int fd, const struct audit_state *state, uint64_t inode, const struct spans *blocks)
+int audit_append(int fd, const struct audit_state *state, uint64_t inode,
+		 const struct spans *blocks)
 {
 	_cleanup_(spans_clear) struct spans numbers = numbers_of(inode, blocks);
 	const off_t end = lseek(fd, 0, SEEK_END), header = sizeof(*state);

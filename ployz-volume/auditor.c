@@ -1,6 +1,6 @@
 /* Reads a volume or a standby in full while it is in use, and compares it with the sums of one or
- * two listings. The blocks that differ are only noted. At the source, most of them have changed since
- * the last pass, so the passes decide; a standby's are damaged.
+ * two listings. The blocks that differ are only noted. At the source, most of them have changed
+ * since the last pass, so the passes decide; a standby's are damaged.
  *
  * The sums are locked only while one part of a file is compared, so a pass waits for no reading. */
 #include <fcntl.h>
@@ -46,14 +46,15 @@ static int find_differing(const struct subject *subject, const struct summary *s
 	for (uint64_t index = first; index < first + PART_BLOCKS; index++) {
 		const struct sum *sum = sums_next(&reader, index + 1);
 
-		if (!hash_equal(&subject->hashes[index - first], sum ? &sum->hash : &(struct hash){}))
+		if (!hash_equal(&subject->hashes[index - first],
+				sum ? &sum->hash : &(struct hash){}))
 			spans_add(blocks, index, index + 1);
 	}
 	return reader.error;
 }
 
-/* Returns 1 if a pass has changed the standby's file since `st`, so that the part must be read again.
- * A file is left out if the next pass reads all of it anyway. */
+/* Returns 1 if a pass has changed the standby's file since `st`, so that the part must be read
+ * again. A file is left out if the next pass reads all of it anyway. */
 static int compare(struct auditor *a, struct subject *subject, int fd, const struct stat *st)
 {
 	_cleanup_(spans_clear) struct spans blocks = {};
@@ -112,7 +113,8 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 	fd = order < 0 ? -ENOENT : extent_open_at(entry->parent, entry->name, O_RDONLY, &st);
 	r = MIN2(fd, 0);
 	for (a->first = order ? 0 : a->from.block;
-	     r >= 0 && a->first * BLOCK_BYTES < (uint64_t)st.st_size; a->first += r ? 0 : PART_BLOCKS)
+	     r >= 0 && a->first * BLOCK_BYTES < (uint64_t)st.st_size;
+	     a->first += r ? 0 : PART_BLOCKS)
 		r = audit_part(a, entry->path, fd);
 	if (r == -ESTALE)
 		return r;

@@ -170,9 +170,14 @@ static void keep_sums(struct reception *rx, uint64_t limit)
 /* Replaces the sums of a range that has been written with those of what the file has there. */
 static int read_back(struct reception *rx, uint64_t index, int64_t end)
 {
-	const struct extent extent = { rx->fd, rx->sums.seed,  (int64_t)index * BLOCK_BYTES,
-				       end,    sums_add_block, &rx->after,
-				       false, NULL };
+	const struct extent extent = { rx->fd,
+				       rx->sums.seed,
+				       (int64_t)index * BLOCK_BYTES,
+				       end,
+				       sums_add_block,
+				       &rx->after,
+				       false,
+				       NULL };
 
 	keep_sums(rx, index);
 	while (sums_next(&rx->before, rx->next_index))
@@ -316,7 +321,8 @@ static int receive_entries(struct reception *rx, struct frame *ret_last, struct 
 		return r;
 	frame_write(entries, (struct frame){ .kind = FRAME_END }, NULL);
 	r = spool_rewind(entries);
-	while (r == 0 && (r = frame_read(entries, &frame, rx->data)) == 0 && frame.kind != FRAME_END)
+	while (r == 0 && (r = frame_read(entries, &frame, rx->data)) == 0 &&
+	       frame.kind != FRAME_END)
 		r = metadata_set(rx->data, frame.size, &rx->sums, failure);
 	return r;
 }

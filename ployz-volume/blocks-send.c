@@ -198,8 +198,8 @@ static int store_answers(struct sending *s)
 	return r < 0 ? r : frame_flush(s->answers);
 }
 
-/* Prepares s->patch.theirs. Returns 1 if that has the sums of the receiver's file, 0 if the file must be
- * sent whole, or a negative errno. */
+/* Prepares s->patch.theirs. Returns 1 if that has the sums of the receiver's file, 0 if the file
+ * must be sent whole, or a negative errno. */
 static int take_answer(struct sending *s, const struct change *change)
 {
 	struct frame frame = { 0 };
@@ -261,8 +261,9 @@ static bool continues_run(const struct sending *s, const struct block *block)
 static int send_block(const struct block *block, void *userdata)
 {
 	struct sending *s = userdata;
-	const bool continues = block->bytes ? continues_run(s, block)
-					    : s->run_zeros && s->run_index + s->run_zeros == block->index;
+	const bool continues =
+		block->bytes ? continues_run(s, block)
+			     : s->run_zeros && s->run_index + s->run_zeros == block->index;
 	int r = 0;
 
 	if (!continues) {
@@ -306,7 +307,9 @@ static int begin_file(struct sending *s, const struct delta *delta, const struct
 		      bool known)
 {
 	sums_write(&s->patch.ours, s->sums, summary);
-	return put(s, (struct frame){ known ? FRAME_PATCH : FRAME_CREATE, 0, (uint64_t)delta->st.st_size },
+	return put(s,
+		   (struct frame){ known ? FRAME_PATCH : FRAME_CREATE, 0,
+				   (uint64_t)delta->st.st_size },
 		   NULL);
 }
 

@@ -234,7 +234,8 @@ enum frame_kind {
 	FRAME_DONE,   /* a struct file_end */
 	/* Replaces FRAME_HELLO if the requests are only the changes since an earlier refresh. */
 	FRAME_CONTINUE,
-	FRAME_INSTANT, /* replaces FRAME_FINAL if a FRAME_ENTRY has each entry, and no rsync follows */
+	FRAME_INSTANT, /* replaces FRAME_FINAL if a FRAME_ENTRY has each entry, and no rsync follows
+			*/
 	FRAME_ENTRY,   /* follows the contents; see metadata.c */
 };
 /* The numbers of these structs are little-endian on the wire. */

@@ -1,5 +1,6 @@
 /* Brings an image and the changed blocks of a volume up to date, in steps. The steps before the
- * freeze become ever shorter, so that the one within it has only the writes of a few milliseconds. */
+ * freeze become ever shorter, so that the one within it has only the writes of a few milliseconds.
+ */
 #include <fcntl.h>
 
 #include "ployz-volume/capture.h"
@@ -14,7 +15,7 @@ static constexpr size_t ENTRIES_FEW = 2000;
 struct capturing {
 	struct capture_state *capture;
 	struct source *source;
-	struct spans wanted; /* the inodes that the pass would send even without another change */
+	struct spans wanted;   /* the inodes that the pass would send even without another change */
 	uint64_t watched_usec; /* since when the tracker follows the inodes; 0: it is not asked */
 	const struct image_entry **due; /* the files that this step reads */
 	size_t n_due;
@@ -83,7 +84,8 @@ static int find_delta(const struct capturing *c, int fd, struct delta *ret)
 
 	if (!file->is_read && !file->is_whole)
 		return source_find_delta(c->source, fd, file->unchanged, true, ret);
-	return delta_find(&c->source->tracker, fd, file->is_read ? &file->delta.layout : &none, ret);
+	return delta_find(&c->source->tracker, fd, file->is_read ? &file->delta.layout : &none,
+			  ret);
 }
 
 static int read_file(struct capturing *c, const struct image_entry *entry)
@@ -102,10 +104,10 @@ static int read_file(struct capturing *c, const struct image_entry *entry)
 	if (r < 0)
 		return r;
 	drop_blocks(c->capture, file, &delta.blocks, (uint64_t)delta.st.st_size);
-	r = delta_read(&delta, fd, &(struct extent){ .seed = c->source->sums.seed,
-						     .fn = on_block,
-						     .userdata = c },
-		       nullptr);
+	r = delta_read(
+		&delta, fd,
+		&(struct extent){ .seed = c->source->sums.seed, .fn = on_block, .userdata = c },
+		nullptr);
 	if (file->count)
 		qsort(file->blocks, file->count, sizeof(*file->blocks), by_index);
 	delta_append(&file->delta, &delta);
@@ -193,7 +195,8 @@ static int prepare(struct capturing *c)
 		c->watched_usec = 0;
 	r = listing_each(&changes, want, c);
 	spans_sort(&c->wanted);
-	for (uint64_t i = 0, usec = UINT64_MAX; r == 0 && i < STEPS_MAX && usec > STEP_SHORT_USEC; i++) {
+	for (uint64_t i = 0, usec = UINT64_MAX; r == 0 && i < STEPS_MAX && usec > STEP_SHORT_USEC;
+	     i++) {
 		const uint64_t begun_usec = boot_now_usec();
 
 		r = step(c);

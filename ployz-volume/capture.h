@@ -1,5 +1,6 @@
 /* Captures one instant of a volume in a short freeze, so that sending and comparing can follow the
- * thaw. The instant consists of an image of the tree, of the sums, and of the last changed blocks. */
+ * thaw. The instant consists of an image of the tree, of the sums, and of the last changed blocks.
+ */
 #ifndef PLOYZ_VOLUME_CAPTURE_H
 #define PLOYZ_VOLUME_CAPTURE_H
 
@@ -43,11 +44,11 @@ void image_clear(struct image *image);
 /* --- capture.c */
 
 struct captured_file {
-	struct delta delta; /* since the file's sums */
+	struct delta delta;   /* since the file's sums */
 	struct block *blocks; /* those of the delta that are not zeros, in their order */
 	size_t count;
 	struct seen unchanged; /* as in struct change */
-	bool is_whole;	     /* the receiver may lack the file, so all its blocks are needed */
+	bool is_whole;	       /* the receiver may lack the file, so all its blocks are needed */
 	bool is_read;
 	bool is_settled; /* any later change gives it another ctime */
 };

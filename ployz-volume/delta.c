@@ -18,7 +18,8 @@ int delta_connect(const struct work *work)
 	bool connected = false;
 
 	memcpy(address.sun_path, name, strlen(name));
-	connected = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) == 0 &&
+	connected = fd >= 0 &&
+		    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) == 0 &&
 		    fchdir(work->state) == 0 &&
 		    connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
 	return chdir(SANDBOX_VOLUME) == 0 && connected ? fd_steal(&fd) : -1;
@@ -58,8 +59,8 @@ bool delta_inodes(int *tracker, uint64_t *mark_usec, struct spans *inodes)
 	return answer.known;
 }
 
-/* Sets the mark of the delta's layout. Returns false if any byte may have changed. Blocks that shift
- * while they are read, and then shift back, keep their addresses without a write. */
+/* Sets the mark of the delta's layout. Returns false if any byte may have changed. Blocks that
+ * shift while they are read, and then shift back, keep their addresses without a write. */
 static bool find_changed(int *tracker, const struct layout *before, struct delta *delta,
 			 struct spans *bytes)
 {

@@ -10,7 +10,14 @@
 #define REFUSED "refused"
 static constexpr size_t TEXT_BYTES = 512;
 /* The columns of a disk's statistics. */
-enum { READS, READ_SECTORS = 2, WRITES = 4, WRITE_SECTORS = 6, IN_FLIGHT = 8, DISCARD_SECTORS = 13 };
+enum {
+	READS,
+	READ_SECTORS = 2,
+	WRITES = 4,
+	WRITE_SECTORS = 6,
+	IN_FLIGHT = 8,
+	DISCARD_SECTORS = 13
+};
 
 /* Reads up to `count` numbers, each followed by one separator. Returns 0 or a negative errno. */
 static int read_numbers(int fd, uint64_t *numbers, size_t count)
@@ -39,7 +46,8 @@ int device_count(const struct device *device, struct counts *ret)
 
 	*ret = (struct counts){ .requests = columns[READS] + columns[WRITES],
 				.sectors = columns[READ_SECTORS] + columns[WRITE_SECTORS],
-				.changed_sectors = columns[WRITE_SECTORS] + columns[DISCARD_SECTORS],
+				.changed_sectors =
+					columns[WRITE_SECTORS] + columns[DISCARD_SECTORS],
 				.in_flight = columns[IN_FLIGHT] };
 	return r;
 }
@@ -64,7 +72,8 @@ static enum tracking open_disk(struct device *device)
 	_cleanup_close_ int part = open(path, O_PATH | O_CLOEXEC), disk = -1;
 	uint64_t start = 0, size = 0, number[2] = {};
 
-	disk = openat(part, read_attribute(part, "start", &start, 1) ? ".." : ".", O_PATH | O_CLOEXEC);
+	disk = openat(part, read_attribute(part, "start", &start, 1) ? ".." : ".",
+		      O_PATH | O_CLOEXEC);
 	device->counters = openat(disk, "stat", O_RDONLY | O_CLOEXEC);
 	if (device->counters < 0 || !read_attribute(disk, "dev", number, ARRAY_SIZE(number)) ||
 	    !read_attribute(part, "size", &size, 1))

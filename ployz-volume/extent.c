@@ -27,8 +27,8 @@ struct hash hash_block(const char *bytes, size_t size, uint64_t seed)
  * volume is mounted with nodev. */
 int extent_open_at(int parent, const char *name, int flags, struct stat *ret_st)
 {
-	_cleanup_close_ int fd =
-		openat(parent, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, S_IRUSR | S_IWUSR);
+	_cleanup_close_ int fd = openat(parent, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC,
+					S_IRUSR | S_IWUSR);
 	const int error = errno;
 
 	if (fd >= 0 && fstat(fd, ret_st) < 0)
@@ -37,7 +37,8 @@ int extent_open_at(int parent, const char *name, int flags, struct stat *ret_st)
 		return S_ISREG(ret_st->st_mode) ? fd_steal(&fd) : -ENOENT;
 	if (verdict_is_race(error) || error == ENXIO || error == EISDIR)
 		return -ENOENT;
-	if (error == EACCES && (fstatat(parent, name, ret_st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(ret_st->st_mode)))
+	if (error == EACCES &&
+	    (fstatat(parent, name, ret_st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(ret_st->st_mode)))
 		return -ENOENT;
 	return -error;
 }

@@ -38,7 +38,8 @@ static void merge(struct history *history, uint64_t now_usec)
 	double least = 1;
 
 	for (size_t i = 0; i + 1 < history->count; i++) {
-		const uint64_t start_usec = i ? history->periods[i - 1].end_usec : history->floor_usec;
+		const uint64_t start_usec =
+			i ? history->periods[i - 1].end_usec : history->floor_usec;
 		const double share = (double)(history->periods[i + 1].end_usec - start_usec) /
 				     (double)(now_usec - start_usec);
 
@@ -78,9 +79,10 @@ bool history_written(const struct history *history, const struct layout *layout,
 			const struct address *item = &layout->items[j];
 
 			if (item->address != ADDRESS_UNKNOWN)
-				spans_copy(offsets, &period->written,
-					   (struct span){ item->address, item->address + item->size },
-					   item->offset);
+				spans_copy(
+					offsets, &period->written,
+					(struct span){ item->address, item->address + item->size },
+					item->offset);
 		}
 	}
 	return true;

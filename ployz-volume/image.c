@@ -1,5 +1,6 @@
 /* Keeps the names and metadata of a tree as they were at one time. A scan of a large tree takes too
- * long for a freeze, so it precedes the freeze, which examines only the inodes that have changed. */
+ * long for a freeze, so it precedes the freeze, which examines only the inodes that have changed.
+ */
 #include <fcntl.h>
 #include <sys/mman.h>
 
@@ -32,7 +33,8 @@ static int entry_new(const char *path, const char *name, const struct stat *st,
 
 	if (r < 0)
 		return r == -ENODATA || verdict_is_race(-r) ? 0 : r;
-	if (failure_is_set(&obstacle) || extras.size > RUN_BYTES / 2 || strlen(path) > SCAN_PATH_MAX)
+	if (failure_is_set(&obstacle) || extras.size > RUN_BYTES / 2 ||
+	    strlen(path) > SCAN_PATH_MAX)
 		return -EOPNOTSUPP;
 	*ret = xcalloc(1, size_of(&head));
 	**ret = head;

@@ -139,7 +139,8 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 	struct report *report = job->work.report;
 	const bool done = state == VOLUME_STEP_DONE;
 	_cleanup_free_ char *suspect = done ? printable(report->suspect) : NULL;
-	_cleanup_free_ char *missed = state == VOLUME_STEP_RUNNING ? NULL : printable(report->missed);
+	_cleanup_free_ char *missed =
+		state == VOLUME_STEP_RUNNING ? NULL : printable(report->missed);
 	_cleanup_free_ char *reason = printable(failure->message);
 	const uint64_t elapsed_usec = boot_now_usec() - job->begun_usec;
 	const bool sent = done && job->work.job->kind == JOB_SEND;
@@ -319,7 +320,8 @@ static int dispatch(struct job *job, struct failure *failure)
 void job_serve(const struct helper_config *config, uid_t user, int connection)
 {
 	struct failure failure = FAILURE_INIT;
-	struct job job = { .connection = connection, .work = { .config = config, .connection = connection, .stream = -1 } };
+	struct job job = { .connection = connection,
+			   .work = { .config = config, .connection = connection, .stream = -1 } };
 	int r;
 
 	sigaction(SIGCHLD, &(struct sigaction){ .sa_flags = SA_NOCLDSTOP }, NULL);

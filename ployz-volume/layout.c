@@ -21,16 +21,18 @@ static bool is_at_addresses(int fd)
 /* An unwritten extent reads as zeros, like a hole. Returns the end of the extent. */
 static uint64_t add_extent(struct layout *layout, const struct fiemap_extent *extent, uint64_t from)
 {
-	const uint32_t flags = extent->fe_flags & ~(uint32_t)(FIEMAP_EXTENT_LAST | FIEMAP_EXTENT_MERGED);
+	const uint32_t flags =
+		extent->fe_flags & ~(uint32_t)(FIEMAP_EXTENT_LAST | FIEMAP_EXTENT_MERGED);
 	const uint64_t start = MAX2(from, (uint64_t)extent->fe_logical);
 	const uint64_t end = MIN2(layout->size, (uint64_t)(extent->fe_logical + extent->fe_length));
 
 	if (start < end && flags != FIEMAP_EXTENT_UNWRITTEN)
-		*array_add(layout->items, layout->count) = (struct address){
-			start,
-			flags ? ADDRESS_UNKNOWN : extent->fe_physical + (start - extent->fe_logical),
-			end - start
-		};
+		*array_add(layout->items, layout->count) =
+			(struct address){ start,
+					  flags ? ADDRESS_UNKNOWN
+						: extent->fe_physical +
+							  (start - extent->fe_logical),
+					  end - start };
 	return MAX2(from, end);
 }
 

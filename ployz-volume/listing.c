@@ -193,8 +193,8 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 {
 	struct merge *m = userdata;
 	const struct stat *st = &entry->st;
-	struct record record = { st->st_dev, st->st_ino, st->st_ctim, {}, SENT | ABSENT,
-				 (uint32_t)strlen(entry->path) };
+	struct record record = { st->st_dev, st->st_ino,    st->st_ctim,
+				 {},	     SENT | ABSENT, (uint32_t)strlen(entry->path) };
 
 	if (m->renamed && !str_starts(entry->path, m->renamed))
 		free(steal(m->renamed));

@@ -1,6 +1,6 @@
 /* Sends and applies the entries of a captured instant. rsync cannot do this, because it would read
- * the tree after the thaw. A FRAME_ENTRY has a struct wire_entry, the path and the first name of the
- * inode, each with a zero byte, and the extras of survey_describe(). */
+ * the tree after the thaw. A FRAME_ENTRY has a struct wire_entry, the path and the first name of
+ * the inode, each with a zero byte, and the extras of survey_describe(). */
 #include <endian.h>
 #include <fcntl.h>
 #include <sys/xattr.h>

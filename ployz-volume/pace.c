@@ -1,5 +1,5 @@
-/* Slows a long reading down while a service uses the disk. The reader rests now and then, and counts
- * the requests that the disk completes meanwhile. Large ones are those of another copy. */
+/* Slows a long reading down while a service uses the disk. The reader rests now and then, and
+ * counts the requests that the disk completes meanwhile. Large ones are those of another copy. */
 #include "ployz-volume/tracking.h"
 
 static constexpr uint64_t PROBE_EVERY_USEC = 200'000;

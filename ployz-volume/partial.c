@@ -19,7 +19,8 @@ static int refuse_changed(const struct scan_entry *entry, void *userdata, struct
 	return failure_set(failure, FAILURE_STALE, NULL, "%s has changed", entry->path);
 }
 
-/* Reports why the sums of the job's listing may not describe the files, or else ends a clean audit. */
+/* Reports why the sums of the job's listing may not describe the files, or else ends a clean audit.
+ */
 static void check_sums(const struct work *work, const char *top)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;

@@ -300,8 +300,9 @@ struct survey {
 int survey_tree(const struct tree *tree, struct sums *sums, struct survey *survey,
 		struct failure *failure);
 /* Appends the *extras* of an entry as its digest has them: the target of a link, the number of its
- * copied attributes, and the name and value of each. Each text follows its size, and each number has
- * 8 bytes. Sets `obstacle` for an attribute that cannot be copied. Returns 0 or a negative errno. */
+ * copied attributes, and the name and value of each. Each text follows its size, and each number
+ * has 8 bytes. Sets `obstacle` for an attribute that cannot be copied. Returns 0 or a negative
+ * errno. */
 int survey_describe(const char *path, const struct stat *st, struct strbuf *extras,
 		    struct failure *obstacle);
 bool survey_is_copied(const char *attribute);
@@ -352,8 +353,8 @@ struct changes {
 	time_t begun_s;		    /* this field and the next are those of struct image */
 	uint64_t begun_usec;
 };
-/* Compares the tree with the listing `name` in the directory `state`, and replaces that listing with
- * one in which the changes are pending. */
+/* Compares the tree with the listing `name` in the directory `state`, and replaces that listing
+ * with one in which the changes are pending. */
 int listing_compare(int state, const char *name, const struct tree *tree, struct changes *changes,
 		    struct failure *failure);
 /* A file still had this ctime at that time of the tracker's clock. */
@@ -368,7 +369,7 @@ struct change {
 	struct timespec ctime;
 	struct seen unchanged; /* by the last listing in which it had not changed */
 	off_t position;	       /* in the listing */
-	bool absent;	     /* the receiver may lack this file at this path */
+	bool absent;	       /* the receiver may lack this file at this path */
 	bool regular, empty;
 	bool linked;	 /* it has several names */
 	bool was_linked; /* it may have several on the receiver */

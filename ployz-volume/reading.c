@@ -1,6 +1,6 @@
 /* Reads chosen blocks of a file without disturbing its service. The kernel reads nothing ahead, the
- * pages of a batch are requested together, and those that were not cached before are dropped. A page
- * that stayed could also be outdated by a direct write. */
+ * pages of a batch are requested together, and those that were not cached before are dropped. A
+ * page that stayed could also be outdated by a direct write. */
 #include <fcntl.h>
 #include <sys/mman.h>
 
@@ -96,7 +96,8 @@ int reading_run(const struct extent *extent, const struct spans *blocks, struct 
 
 		span.end = MIN2((int64_t)(blocks->items[i].end * BLOCK_BYTES), extent->end);
 		for (; r == 0 && at < span.end; at = end)
-			r = extent_find_data(&span, &at, &end) ?: add_data(&batch, (uint64_t)at, (uint64_t)end);
+			r = extent_find_data(&span, &at, &end)
+				    ?: add_data(&batch, (uint64_t)at, (uint64_t)end);
 	}
 	return r < 0 ? r : read_batch(&batch);
 }

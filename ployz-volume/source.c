@@ -25,7 +25,8 @@ int source_list(const struct source *source, const struct image *image, struct c
 	changes->begun_s = image ? image->begun_s : time(nullptr);
 	changes->begun_usec = image ? image->begun_usec : boot_now_usec();
 	return listing_compare(source->work->state, source->work->job->listing,
-			       image ? &(struct tree){ image_walk, image } : &TREE_AT(SANDBOX_VOLUME),
+			       image ? &(struct tree){ image_walk, image }
+				     : &TREE_AT(SANDBOX_VOLUME),
 			       changes, failure);
 }
 
@@ -38,7 +39,8 @@ int source_find_delta(struct source *source, int fd, struct seen unchanged, bool
 	_cleanup_(spans_clear) struct spans suspects = {};
 	struct summary summary;
 	struct stat st;
-	int r = fstat(fd, &st) < 0 ? -errno : sums_get(&source->sums, st.st_dev, st.st_ino, &summary);
+	int r = fstat(fd, &st) < 0 ? -errno
+				   : sums_get(&source->sums, st.st_dev, st.st_ino, &summary);
 
 	if (r == 0 && summary.mark_usec && summary.ctime.tv_sec <= st.st_ctim.tv_sec) {
 		r = sums_get_layout(&source->sums, &summary, &before);

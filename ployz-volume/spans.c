@@ -72,8 +72,9 @@ void spans_unite(struct spans *spans, const struct spans *other)
 	struct spans both = {};
 
 	for (size_t i = 0, j = 0; i < spans->count || j < other->count;) {
-		const bool takes_own = j == other->count ||
-				       (i < spans->count && spans->items[i].start < other->items[j].start);
+		const bool takes_own =
+			j == other->count ||
+			(i < spans->count && spans->items[i].start < other->items[j].start);
 		const struct span span = takes_own ? spans->items[i++] : other->items[j++];
 
 		spans_add(&both, span.start, span.end);

@@ -139,7 +139,8 @@ static void keep_differences(struct sums_writer *writer, int64_t position)
 	sums_read(&old, writer->sums->fd, writer->offset + position * SUM_BYTES, shared);
 	fill(&old);
 	for (size_t i = 0; i < writer->held; i++) {
-		if (i < old.held && memcmp(&old.buffer[i], &writer->buffer[i], sizeof(struct sum)) == 0)
+		if (i < old.held &&
+		    memcmp(&old.buffer[i], &writer->buffer[i], sizeof(struct sum)) == 0)
 			continue;
 		spans_add(&writer->positions, (uint64_t)position + i, (uint64_t)position + i + 1);
 		*array_add(writer->differences, writer->n_differences) = writer->buffer[i];
@@ -225,7 +226,8 @@ int sums_refresh(struct sums *sums, const char *path, const struct stat *st, str
 				  .userdata = &writer,
 				  .uncached = sums->uncached };
 	r = sums->pace ? reading_run(&extent,
-				     &(struct spans){ &(struct span){ 0, block_count(opened.st_size) }, 1 },
+				     &(struct spans){
+					     &(struct span){ 0, block_count(opened.st_size) }, 1 },
 				     sums->pace)
 		       : extent_read(&extent);
 	return r < 0 ? r : sums_finish(&writer, &opened, ret);

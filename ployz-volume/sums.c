@@ -1,7 +1,7 @@
 /* Keeps the sums of one side's files between the jobs of a copy, without holding them in memory.
  *
- * The store is one sparse file: the seed, a hash table of summaries by inode, and then the lists and
- * layouts. It needs no sync, because agentd forgets its name at a restart. */
+ * The store is one sparse file: the seed, a hash table of summaries by inode, and then the lists
+ * and layouts. It needs no sync, because agentd forgets its name at a restart. */
 #include <endian.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -66,8 +66,8 @@ int sums_open(struct sums *sums, int state, const char *listing, bool create)
 		openat(state, name, O_RDWR | O_CLOEXEC | (create ? flags : 0), S_IRUSR | S_IWUSR);
 	if (sums->fd < 0)
 		return errno == ENOENT && !create ? 0 : -errno;
-	if (flock(sums->fd, LOCK_SH) < 0 || set_lock(sums, F_WRLCK) < 0 || fstat(sums->fd, &st) < 0 ||
-	    pread(sums->fd, &sums->seed, sizeof(sums->seed), 0) < 0)
+	if (flock(sums->fd, LOCK_SH) < 0 || set_lock(sums, F_WRLCK) < 0 ||
+	    fstat(sums->fd, &st) < 0 || pread(sums->fd, &sums->seed, sizeof(sums->seed), 0) < 0)
 		return -errno;
 	sums->end = MAX2(st.st_size, LISTS_START);
 	sums->state = XXH3_createState();
@@ -204,8 +204,8 @@ int sums_put_layout(struct sums *sums, struct summary *summary, const struct lay
 
 	if (count > summary->layout_room) {
 		summary->layout_room = (uint32_t)(2 * count);
-		summary->layout_offset =
-			sums_reserve(sums, (int64_t)(summary->layout_room * sizeof(*layout->items)));
+		summary->layout_offset = sums_reserve(
+			sums, (int64_t)(summary->layout_room * sizeof(*layout->items)));
 	}
 	if (summary->layout_offset < 0)
 		return (int)summary->layout_offset;

@@ -147,7 +147,8 @@ static int hash_entry(struct surveying *s, const struct scan_entry *entry, int64
 	else
 		r = survey_describe(entry->path, st, &extras, &s->survey->obstacle);
 	if (r == 0)
-		crypto_generichash_update(&s->hash, (const unsigned char *)extras.text, extras.size);
+		crypto_generichash_update(&s->hash, (const unsigned char *)extras.text,
+					  extras.size);
 	return r;
 }
 

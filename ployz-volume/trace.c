@@ -61,8 +61,8 @@ static int put(const struct trace *trace, const char *name, const char *value)
 	return fd < 0 ? -errno : fd_write(fd, value, strlen(value));
 }
 
-/* Without `overwrite`, the events would not show an overflow. The buffer gets its size before it has
- * a reader or a writer. */
+/* Without `overwrite`, the events would not show an overflow. The buffer gets its size before it
+ * has a reader or a writer. */
 int trace_open(struct trace *trace, int tracefs)
 {
 	_cleanup_close_ int instances = lock_instances(tracefs);
@@ -71,7 +71,8 @@ int trace_open(struct trace *trace, int tracefs)
 		xasprintf("%ld", MAX2(BUFFERS_KB / sysconf(_SC_NPROCESSORS_ONLN), BUFFER_MIN_KB));
 	const char *const settings[][2] = {
 		{ "options/overwrite", "1" },
-		{ "options/context-info", "0" },    { "buffer_size_kb", size },
+		{ "options/context-info", "0" },
+		{ "buffer_size_kb", size },
 	};
 	int r = 0;
 

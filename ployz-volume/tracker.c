@@ -1,6 +1,6 @@
-/* The tracker: a lasting job that follows the completed writes of one disk, and tells the other jobs
- * which addresses were written. It sees no data. If it may have missed a write, it forgets all, and
- * the files are read in full. */
+/* The tracker: a lasting job that follows the completed writes of one disk, and tells the other
+ * jobs which addresses were written. It sees no data. If it may have missed a write, it forgets
+ * all, and the files are read in full. */
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/file.h>
@@ -32,7 +32,7 @@ struct tracker {
 	uint64_t now_usec, asked_usec;
 	uint64_t traced_sectors; /* comparable with the disk's own count */
 	bool lost_write, lost_inode;
-	bool follows_inodes; /* the canary has shown that their events arrive */
+	bool follows_inodes;			/* the canary has shown that their events arrive */
 	struct pollfd sockets[1 + CLIENTS_MAX]; /* the first one listens */
 	bool watches[1 + CLIENTS_MAX];		/* the client has asked for inodes */
 	size_t n_sockets, n_watchers;
@@ -162,8 +162,10 @@ static int serve(struct tracker *t, size_t client)
 	r = question.inodes ? watch(t, client, true) ?: drain(t) : catch_up(t);
 	if (r < 0)
 		return r;
-	answer.known = history_written(question.inodes ? &t->changed : &t->written, &layout, &offsets);
-	answer.known &= question.since_usec <= t->now_usec && (!question.inodes || t->follows_inodes);
+	answer.known =
+		history_written(question.inodes ? &t->changed : &t->written, &layout, &offsets);
+	answer.known &=
+		question.since_usec <= t->now_usec && (!question.inodes || t->follows_inodes);
 	answer.count = offsets.count;
 	answer.mark_usec = t->asked_usec = t->now_usec;
 	return fd_write(fd, &answer, sizeof(answer)) == 0 &&
@@ -315,10 +317,12 @@ int tracker_run(const struct work *work, struct failure *failure)
 	if (r == 0) {
 		work->report->tracking = TRACKING_CANARY;
 		r = device_refuse(t->device, work->state);
-		return r < 0 ? fail_errno(failure, -r, "record that the disk cannot be tracked") : 0;
+		return r < 0 ? fail_errno(failure, -r, "record that the disk cannot be tracked")
+			     : 0;
 	}
 	r = r < 0 ? r : watch(t, 0, false);
-	if (r == 0 && (chdir("/") < 0 || umount2(SANDBOX_VOLUME, MNT_DETACH) < 0 || !sandbox_limit(0)))
+	if (r == 0 &&
+	    (chdir("/") < 0 || umount2(SANDBOX_VOLUME, MNT_DETACH) < 0 || !sandbox_limit(0)))
 		r = -errno;
 	if (r < 0)
 		return fail_errno(failure, -r, "start the tracker");

@@ -77,8 +77,9 @@ int work_digest_keep(const struct work *work, const struct tree *instant, struct
 {
 	struct report report = {};
 	_cleanup_close_ int fd = -1;
-	int r = digest_tree(&(struct work){ .job = work->job, .state = work->state, .report = &report },
-			    instant, sums, failure);
+	int r = digest_tree(
+		&(struct work){ .job = work->job, .state = work->state, .report = &report },
+		instant, sums, failure);
 
 	if (r < 0)
 		return r;

@@ -246,7 +246,8 @@ static const char *missing(const struct work *work, unsigned needs)
 	if (((needs & LISTING) || job->listing) && !is_file_name(job->listing))
 		return "a file name for its listing";
 	if (((needs & NAME) && !is_file_name(job->name)) ||
-	    ((job->kind == JOB_STREAM_FORGET || job->kind == JOB_AUDIT) && job->name && !is_file_name(job->name)) ||
+	    ((job->kind == JOB_STREAM_FORGET || job->kind == JOB_AUDIT) && job->name &&
+	     !is_file_name(job->name)) ||
 	    (job->standby && !is_file_name(job->standby)) ||
 	    ((job->kind == JOB_SNAPSHOT || job->kind == JOB_SWAP) && !is_file_name(job->source)))
 		return "the name of a subvolume";

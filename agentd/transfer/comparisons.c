@@ -22,7 +22,8 @@ struct original {
 	uint64_t retry_usec;
 	unsigned failures;
 };
-#define TEXT(member) FIELD(struct original, member, CODEC_STRING, .flags = CODEC_REQUIRED, .max = PATH_MAX)
+#define TEXT(member) \
+	FIELD(struct original, member, CODEC_STRING, .flags = CODEC_REQUIRED, .max = PATH_MAX)
 static const struct codec_field original_fields[] = {
 	FIELD(struct original, copy, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &volume_copy_schema),
@@ -84,19 +85,18 @@ int comparisons_note(struct transfer *transfer, const struct volume_step *step)
 {
 	const struct volume_order *order = transfer->order;
 	struct original *original = codec_copy(
-		&original_schema,
-		&(struct original){ .copy = { .ns = order->command.ns,
-					      .volume = order->volume,
-					      .generation = order->generation,
-					      .deploy = order->command.deploy },
-				    .is_foreign = order->source,
-				    .listing = transfer->listing,
-				    .path = transfer->path,
-				    .seed = step->seed,
-				    .digest = step->digest,
-				    .contents = step->contents,
-				    .since = (int64_t)transfer->listing_usec,
-				    .bytes = step->disk_bytes });
+		&original_schema, &(struct original){ .copy = { .ns = order->command.ns,
+								.volume = order->volume,
+								.generation = order->generation,
+								.deploy = order->command.deploy },
+						      .is_foreign = order->source,
+						      .listing = transfer->listing,
+						      .path = transfer->path,
+						      .seed = step->seed,
+						      .digest = step->digest,
+						      .contents = step->contents,
+						      .since = (int64_t)transfer->listing_usec,
+						      .bytes = step->disk_bytes });
 
 	add(transfer->agentd, original);
 	free(steal(transfer->listing));
@@ -107,9 +107,10 @@ int comparisons_note(struct transfer *transfer, const struct volume_step *step)
 
 static void report_miss(struct original *original, const char *file)
 {
-	_cleanup_free_ char *what = xasprintf(
-		"volume %s/%s has been moved without a change of %s, which only its original %s has",
-		original->copy.ns, original->copy.volume, file ?: "a file", original->path);
+	_cleanup_free_ char *what = xasprintf("volume %s/%s has been moved without a change of %s, "
+					      "which only its original %s has",
+					      original->copy.ns, original->copy.volume,
+					      file ?: "a file", original->path);
 	int r = 0;
 
 	trackers_missed(original->agentd, what, (uint64_t)original->since, original->bytes);
@@ -167,12 +168,13 @@ static bool advance(struct original *original)
 					.seed = original->seed,
 					.tracked = true };
 	const bool is_moving = original->is_foreign
-				       ? locks_held(locks_get(&agentd->locks, copy->ns), copy->deploy,
-						    boot_now_usec())
+				       ? locks_held(locks_get(&agentd->locks, copy->ns),
+						    copy->deploy, boot_now_usec())
 				       : record && record->state == COPY_SEALED;
 	/* Ployz deletes no source of a takeover, but the operator may have. */
-	const bool is_over = original->is_foreign ? original->differs || original->failures == FOREIGN_ATTEMPTS
-						  : !record || record->state != COPY_REPLACED;
+	const bool is_over = original->is_foreign
+				     ? original->differs || original->failures == FOREIGN_ATTEMPTS
+				     : !record || record->state != COPY_REPLACED;
 
 	if (!is_moving && is_over) {
 		drop(original);

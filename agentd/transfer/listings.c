@@ -171,7 +171,8 @@ static char *twin_of(const struct agentd *agentd, const struct kept_listing *kep
 	for (struct map_item *i = NULL; (i = map_next(&agentd->transfers.listings, i));) {
 		const struct kept_listing *other = i->value;
 
-		if (other != kept && streq(other->pair, kept->pair) && streq(other->path, kept->path))
+		if (other != kept && streq(other->pair, kept->pair) &&
+		    streq(other->path, kept->path))
 			return other->listing;
 	}
 	return NULL;
@@ -183,7 +184,9 @@ static void begin_audit(struct agentd *agentd, const struct kept_listing *kept)
 					.path = kept->path,
 					.listing = kept->listing,
 					.name = twin_of(agentd, kept),
-					.standby = kept->is_source ? NULL : agentd->config->daemon.machine };
+					.standby = kept->is_source
+							   ? NULL
+							   : agentd->config->daemon.machine };
 	struct audit_job *audit = NULL;
 
 	if (!kept->trust.is_tracked ||
@@ -191,7 +194,8 @@ static void begin_audit(struct agentd *agentd, const struct kept_listing *kept)
 	    is_audited(&agentd->transfers, job.listing) || is_audited(&agentd->transfers, job.name))
 		return;
 	audit = xmalloc(sizeof(*audit));
-	*audit = (struct audit_job){ xstrdup(kept->path), job_start(agentd, &job, -1, on_audited, audit) };
+	*audit = (struct audit_job){ xstrdup(kept->path),
+				     job_start(agentd, &job, -1, on_audited, audit) };
 	map_put(&agentd->transfers.audits, kept->listing, audit);
 }
 
@@ -209,10 +213,12 @@ void listings_keep(struct transfer *transfer, const char *standby)
 		return;
 	pair = xasprintf("%s %s %s", transfer->ns, transfer->order->volume, standby);
 	kept = xmalloc(sizeof(*kept));
-	*kept = (struct kept_listing){
-		transfer->listing, xstrdup(pair), xstrdup(transfer->path), transfer->send != NULL,
-		{ transfer->listing_usec, time_now_usec(), transfer->is_tracked }
-	};
+	*kept = (struct kept_listing){ transfer->listing,
+				       xstrdup(pair),
+				       xstrdup(transfer->path),
+				       transfer->send != NULL,
+				       { transfer->listing_usec, time_now_usec(),
+					 transfer->is_tracked } };
 	transfer->listing = NULL;
 	map_put(&agentd->transfers.listings, key, kept);
 	drop_old(agentd);

@@ -5,9 +5,8 @@
 
 static void report_miss(struct transfer *transfer, const char *file)
 {
-	_cleanup_free_ char *what =
-		xasprintf("an audit has found a change of %s in volume %s/%s", file, transfer->ns,
-			  transfer->order->volume);
+	_cleanup_free_ char *what = xasprintf("an audit has found a change of %s in volume %s/%s",
+					      file, transfer->ns, transfer->order->volume);
 
 	trackers_missed(transfer->agentd, what, transfer->listing_usec, transfer->send->bytes);
 }
@@ -25,8 +24,9 @@ static void on_pass(const struct volume_step *answer, void *userdata)
 		transfer->listing_usec = (uint64_t)step.audited;
 	if (step.state == VOLUME_STEP_DONE) {
 		transfer->passes++;
-		transfer->complete = transfer->send ? transfer->send->final || step.stage == STAGE_THAWED
-						    : !step.ended_early;
+		transfer->complete = transfer->send
+					     ? transfer->send->final || step.stage == STAGE_THAWED
+					     : !step.ended_early;
 	}
 	if (transfer->send && transfer->send->tracked && trackers_are_off(transfer->agentd))
 		step.tracking = TRACKING_MISSED;
@@ -138,7 +138,8 @@ static void on_connected(int fd, void *userdata)
 				  .local = transfer->send->local,
 				  .frozen = transfer->freeze,
 				  .tracked = transfer->is_tracked,
-				  .instant = transfer->send->instant && transfer->stage != STAGE_LAPSED };
+				  .instant = transfer->send->instant &&
+					     transfer->stage != STAGE_LAPSED };
 
 	if (transfer->native)
 		job = transfer_pool_job(transfer, JOB_STREAM_SEND);

@@ -67,7 +67,8 @@ void trackers_leave(const struct transfer *transfer)
 
 void trackers_stop(struct transfers *transfers)
 {
-	for (struct tracker *tracker = LIST_FIRST(&transfers->trackers), *next; tracker; tracker = next) {
+	for (struct tracker *tracker = LIST_FIRST(&transfers->trackers), *next; tracker;
+	     tracker = next) {
 		next = LIST_NEXT(tracker, entry);
 		if (tracker->waiting)
 			continue;
@@ -88,7 +89,8 @@ void trackers_missed(struct agentd *agentd, const char *what, uint64_t since_use
 		"standbys, snapshots, branches and backups made from this machine since %s may be "
 		"damaged",
 		limit, what, since);
-	const int r = trackers_are_off(agentd) ? 0 : file_write_atomic(path, text, strlen(text), 0600);
+	const int r =
+		trackers_are_off(agentd) ? 0 : file_write_atomic(path, text, strlen(text), 0600);
 
 	log_error("%s", strchr(text, '\n') + 1);
 	if (r < 0) {
@@ -119,9 +121,10 @@ void trackers_check(struct agentd *agentd, struct problem_list *list)
 		limit = text;
 		what = end + 1;
 	}
-	problem_add(list, PROBLEM_TRACKER_MISSED, nullptr,
-		    next_local("run `rm %s` to try the tracker again; until then, a copy reads each "
-			       "changed file during its pause, which `max_pause: %s` permits",
-			       path, limit),
-		    "%s", what);
+	problem_add(
+		list, PROBLEM_TRACKER_MISSED, nullptr,
+		next_local("run `rm %s` to try the tracker again; until then, a copy reads each "
+			   "changed file during its pause, which `max_pause: %s` permits",
+			   path, limit),
+		"%s", what);
 }

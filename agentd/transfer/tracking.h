@@ -65,8 +65,8 @@ enum original_state original_judge(const struct volume_step *step, const char *d
 				   const char *contents);
 
 /* --- comparisons.c */
-/* Records the source of a move with its confirmation, and takes `listing` from the transfer. Returns
- * 0 or a negative errno. */
+/* Records the source of a move with its confirmation, and takes `listing` from the transfer.
+ * Returns 0 or a negative errno. */
 [[nodiscard]] int comparisons_note(struct transfer *transfer, const struct volume_step *step);
 /* Returns ORIGINAL_EQUAL also for a copy that needs no comparison. */
 enum original_state comparisons_state(struct agentd *agentd, const struct volume_remove *copy);

@@ -143,10 +143,10 @@ struct transfers {
 	LIST_HEAD(, catalog) catalogs;
 	LIST_HEAD(, remover) removers;
 	LIST_HEAD(, tracker) trackers;
-	char *unsaved_miss;	  /* of a tracker, until it can be written */
-	uint64_t missed_usec;	  /* wall clock: the last such miss, or 0 */
-	struct map audits;	  /* listing → struct audit_job */
-	struct map comparisons;	  /* listing → struct original */
+	char *unsaved_miss;	 /* of a tracker, until it can be written */
+	uint64_t missed_usec;	 /* wall clock: the last such miss, or 0 */
+	struct map audits;	 /* listing → struct audit_job */
+	struct map comparisons;	 /* listing → struct original */
 	struct timer *comparing; /* of the originals */
 };
 /* Returns the command's transfer, which is created if necessary. Returns NULL after answering the

@@ -1,5 +1,5 @@
-/* Decides how long the sums of a standby are trusted, and judges the comparison of an original (pure
- * decision). */
+/* Decides how long the sums of a standby are trusted, and judges the comparison of an original
+ * (pure decision). */
 #include "agentd/transfer/transfer.h"
 
 static constexpr uint64_t HOUR_USEC = 3600'000'000;

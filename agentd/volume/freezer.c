@@ -41,7 +41,7 @@ struct freeze {
 	bool lapsed;
 	char *disturbance; /* why it has lapsed early, or NULL */
 	struct timer *limit;
-	uint64_t watch_usec;		  /* 0: only `limit` holds */
+	uint64_t watch_usec;		 /* 0: only `limit` holds */
 	uint64_t begun_usec, ended_usec; /* 0: not yet */
 };
 struct freezer {
@@ -147,7 +147,8 @@ static void begin_freezes(const struct paused *paused)
 	struct freeze *freeze;
 
 	LIST_FOREACH (freeze, &paused->freezer->freezes, entry) {
-		if (freeze->begun_usec || freeze->ended || !strv_contains(freeze->containers, paused->id))
+		if (freeze->begun_usec || freeze->ended ||
+		    !strv_contains(freeze->containers, paused->id))
 			continue;
 		freeze->begun_usec = boot_now_usec();
 		if (freeze->watch_usec)
@@ -365,7 +366,8 @@ void freeze_watch(struct freeze *freeze, uint64_t usec)
 
 uint64_t freeze_duration_usec(const struct freeze *freeze)
 {
-	return freeze->begun_usec ? (freeze->ended_usec ?: boot_now_usec()) - freeze->begun_usec : 0;
+	return freeze->begun_usec ? (freeze->ended_usec ?: boot_now_usec()) - freeze->begun_usec
+				  : 0;
 }
 
 const char *freeze_disturbance(const struct freeze *freeze)

@@ -66,7 +66,8 @@ static enum phase_result end_attempt(struct rollout *r)
 		return PHASE_DONE;
 	}
 	if (usec)
-		rollout_note(r, "a freeze of %llu ms has not captured the last writes; repeating it",
+		rollout_note(r,
+			     "a freeze of %llu ms has not captured the last writes; repeating it",
 			     (unsigned long long)usec / 1000);
 	r->estimate_usec = freezes_estimate_usec(r, r->now_usec - r->paused_usec);
 	return begin_freeze(r);

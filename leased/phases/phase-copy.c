@@ -88,7 +88,8 @@ static enum phase_result end_rounds(struct rollout *r)
 
 	if (r->estimate_usec > r->freeze_usec && !instants_next_limit_usec(r))
 		return freezes_refuse(r, r->estimate_usec);
-	if (!instants_next_limit_usec(r) && r->rounds > 1 && took > ROUND_LONG_USEC && took != UINT64_MAX)
+	if (!instants_next_limit_usec(r) && r->rounds > 1 && took > ROUND_LONG_USEC &&
+	    took != UINT64_MAX)
 		announce_pause(r, took);
 	for (size_t i = 0; i < r->n_moves; i++)
 		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);

@@ -8,7 +8,8 @@
 
 /* tests/tree/config-keys.t compares this list with the programs' tables. */
 static constexpr char KEYS[] =
-	"audit-interval bridge btrfs-pool bus bus-data certificates challenge-port check choose config "
+	"audit-interval bridge btrfs-pool bus bus-data certificates challenge-port check choose "
+	"config "
 	"credentials "
 	"dns-listen eab-in-argument engine forward gateway-access-log gateway-address "
 	"gateway-connections gateway-fallback-http gateway-fallback-https "

@@ -171,7 +171,8 @@ char **disk_options(const char *path)
 	_cleanup_free_ char *device = disk_device(path);
 	char **options = nullptr;
 
-	for (char **columns = nullptr; !options && (columns = next_mount(table)); strv_free(columns))
+	for (char **columns = nullptr; !options && (columns = next_mount(table));
+	     strv_free(columns))
 		if (strv_count(columns) > MOUNT_POINT && streq(columns[MOUNT_DEVICE], device))
 			options = strv_split(columns[strv_count(columns) - 1], ",");
 	return options;

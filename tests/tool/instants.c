@@ -57,10 +57,11 @@ static int read_entry(const char *path, const struct stat *st, int, struct FTW *
 	if (entry->size > DEPTH * PAGE && pick(2))
 		posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	try(S_ISLNK(st->st_mode) ? readlink(path, target, sizeof(target) - 1) : 0);
-	entry->metadata = xasprintf("%o %u:%u %lld.%ld %zu links=%lu %zd %s", st->st_mode, st->st_uid,
-				    st->st_gid, (long long)st->st_mtim.tv_sec, st->st_mtim.tv_nsec,
-				    entry->size, S_ISDIR(st->st_mode) ? 0 : (unsigned long)st->st_nlink,
-				    lgetxattr(path, "user.a", value, sizeof(value)), target);
+	entry->metadata =
+		xasprintf("%o %u:%u %lld.%ld %zu links=%lu %zd %s", st->st_mode, st->st_uid,
+			  st->st_gid, (long long)st->st_mtim.tv_sec, st->st_mtim.tv_nsec,
+			  entry->size, S_ISDIR(st->st_mode) ? 0 : (unsigned long)st->st_nlink,
+			  lgetxattr(path, "user.a", value, sizeof(value)), target);
 	map_put(reading, path, entry);
 	return 0;
 }
@@ -99,13 +100,15 @@ static void compare(const struct map *truth, const char *to)
 
 		if (!got || !streq(got->metadata, wanted->metadata)) {
 			_cleanup_free_ char *both =
-				xasprintf("%s instead of %s", got ? got->metadata : "nothing", wanted->metadata);
+				xasprintf("%s instead of %s", got ? got->metadata : "nothing",
+					  wanted->metadata);
 
 			wrong(i->key, both);
 			continue;
 		}
 		for (size_t at = 0; at < wanted->size; at += PAGE)
-			if (memcmp(got->bytes + at, wanted->bytes + at, MIN2((size_t)PAGE, wanted->size - at)) &&
+			if (memcmp(got->bytes + at, wanted->bytes + at,
+				   MIN2((size_t)PAGE, wanted->size - at)) &&
 			    !may_differ(i->key, at))
 				wrong(i->key, "a block");
 	}
@@ -150,8 +153,8 @@ static struct volume_step *await_step(int job)
 
 		if (size < 0 && errno == ECONNRESET)
 			continue;
-		must(codec_parse(&volume_step_schema, text, (size_t)must((int)size, "recv"), CODEC_STRICT,
-				 (void **)&step, nullptr),
+		must(codec_parse(&volume_step_schema, text, (size_t)must((int)size, "recv"),
+				 CODEC_STRICT, (void **)&step, nullptr),
 		     "the answer");
 		if (step->state != VOLUME_STEP_RUNNING || step->stage)
 			return steal(step);
@@ -192,8 +195,10 @@ static void compare_digests(char *listing, char *to, char *received)
 {
 	_cleanup_close_ int source = start_job(
 		(struct volume_job){ JOB_DIGEST, from, .listing = listing, .instant = true }, -1);
-	_cleanup_close_ int target = start_job((struct volume_job){ JOB_DIGEST, to, .listing = received }, -1);
-	_cleanup_(volume_step_freep) struct volume_step *a = await_step(source), *b = await_step(target);
+	_cleanup_close_ int target =
+		start_job((struct volume_job){ JOB_DIGEST, to, .listing = received }, -1);
+	_cleanup_(volume_step_freep) struct volume_step *a = await_step(source),
+							*b = await_step(target);
 
 	if (!a->contents || !streq(a->digest, b->digest) || !streq(a->contents, b->contents))
 		wrong(".", a->reason ?: b->reason ?: "the digests");
@@ -202,7 +207,8 @@ static void compare_digests(char *listing, char *to, char *received)
 static void make_pass(const char *copies, long number, enum fate fate)
 {
 	_cleanup_free_ char *to = xasprintf("%s/%ld", copies, number);
-	_cleanup_free_ char *listing = xasprintf("sent%ld", number), *received = xasprintf("got%ld", number);
+	_cleanup_free_ char *listing = xasprintf("sent%ld", number),
+			    *received = xasprintf("got%ld", number);
 	_cleanup_(volume_step_freep) struct volume_step *sent = nullptr, *got = nullptr;
 	_cleanup_(tree_clear) struct map truth = MAP_INIT;
 	_cleanup_close_ int sender = -1, receiver = -1;
@@ -213,8 +219,9 @@ static void make_pass(const char *copies, long number, enum fate fate)
 	sender = start_job((struct volume_job){ JOB_SEND, from, .listing = listing, .tracked = true,
 						.instant = fate != FATE_ROUND },
 			   ends[0]);
-	receiver = start_job((struct volume_job){ JOB_RECEIVE, to, .listing = received, .tracked = true },
-			     ends[1]);
+	receiver = start_job(
+		(struct volume_job){ JOB_RECEIVE, to, .listing = received, .tracked = true },
+		ends[1]);
 	sent = follow(sender, fate, &truth);
 	if (!sent)
 		close(fd_steal(&sender));
@@ -256,7 +263,8 @@ int main(int argc, char **argv)
 							  strtol(argv[5], nullptr, 10), in_flight),
 					  "a writer");
 	for (long turn = 0; n_freezes < count && n_lapsed < count + 10 && n_wrong < 10; turn++) {
-		const enum fate fate = n_writers && !pick(5) ? 1 + pick(FATE_KILLED) : FATE_CAPTURED;
+		const enum fate fate =
+			n_writers && !pick(5) ? 1 + pick(FATE_KILLED) : FATE_CAPTURED;
 
 		make_pass(argv[3], 1 + (n_writers ? turn : n_freezes) % 2, fate);
 	}

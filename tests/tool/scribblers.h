@@ -33,9 +33,9 @@ enum kind {
 	KIND_OLD,      /* one of the files old/N, if the test has made them */
 	KINDS,
 };
-static const char *const kind_names[] = { "write",    "mmap",	  "direct", "punch",   "zero",
-					  "clone",    "truncate", "shift",  "replace", "aio",
-					  "tree",     "mixed",	  "metadata", "sleepy", "old" };
+static const char *const kind_names[] = { "write", "mmap",     "direct",   "punch",   "zero",
+					  "clone", "truncate", "shift",	   "replace", "aio",
+					  "tree",  "mixed",    "metadata", "sleepy",  "old" };
 
 struct scribbler {
 	const char *name;
@@ -65,15 +65,18 @@ static void scramble(struct scribbler *s)
 
 static void append(const struct scribbler *s, const char *path, int flags)
 {
-	_cleanup_close_ int fd = open(path, O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | flags, 0600);
+	_cleanup_close_ int fd =
+		open(path, O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | flags, 0600);
 
 	try(write(fd, s->data, (size_t)pick(PAGE)));
 }
 
 static void change_tree(const struct scribbler *s)
 {
-	_cleanup_free_ char *a = xasprintf("t%ld", pick(FOLDERS)), *b = xasprintf("t%ld", pick(FOLDERS));
-	_cleanup_free_ char *from = xasprintf("%s/%ld", a, pick(20)), *to = xasprintf("%s/%ld", b, pick(20));
+	_cleanup_free_ char *a = xasprintf("t%ld", pick(FOLDERS)),
+			    *b = xasprintf("t%ld", pick(FOLDERS));
+	_cleanup_free_ char *from = xasprintf("%s/%ld", a, pick(20)),
+			    *to = xasprintf("%s/%ld", b, pick(20));
 	const long choice = pick(20);
 
 	mkdir(a, S_IRWXU);
@@ -89,7 +92,8 @@ static void change_tree(const struct scribbler *s)
 
 static void change_metadata(const struct scribbler *s)
 {
-	_cleanup_free_ char *path = xasprintf("m/%ld", pick(8)), *other = xasprintf("m/%ld", pick(8));
+	_cleanup_free_ char *path = xasprintf("m/%ld", pick(8)),
+			    *other = xasprintf("m/%ld", pick(8));
 	const long choice = pick(12);
 
 	mkdir("m", S_IRWXU);
@@ -104,7 +108,8 @@ static void change_metadata(const struct scribbler *s)
 	else if (choice == 4)
 		try(lchown(path, (uid_t)pick(3), (gid_t)pick(3)));
 	else if (choice == 5)
-		try(fchmodat(AT_FDCWD, pick(8) ? path : "mixed", (mode_t)pick(010000), AT_SYMLINK_NOFOLLOW));
+		try(fchmodat(AT_FDCWD, pick(8) ? path : "mixed", (mode_t)pick(010000),
+			     AT_SYMLINK_NOFOLLOW));
 	else if (choice == 6)
 		lsetxattr(path, pick(2) ? "user.a" : "user.b", s->data, (size_t)pick(40), 0);
 	else if (choice == 7)
@@ -167,7 +172,8 @@ static void scribble(struct scribbler *s, enum kind kind)
 		try(pwrite(s->direct, s->data, 2 * PAGE, at));
 		break;
 	case KIND_PUNCH:
-		fallocate(s->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, at + pick(2) * 100, 3 * PAGE);
+		fallocate(s->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, at + pick(2) * 100,
+			  3 * PAGE);
 		try(pwrite(s->fd, s->data, (size_t)(pick(2) * 2 * PAGE), at + PAGE));
 		break;
 	case KIND_ZERO:
@@ -180,7 +186,8 @@ static void scribble(struct scribbler *s, enum kind kind)
 		break;
 	case KIND_TRUNCATE:
 		if (pick(8))
-			try(pwrite(s->fd, s->data, (size_t)pick(sizeof(s->data)), lseek(s->fd, 0, SEEK_END)));
+			try(pwrite(s->fd, s->data, (size_t)pick(sizeof(s->data)),
+				   lseek(s->fd, 0, SEEK_END)));
 		else
 			try(ftruncate(s->fd, PAGES * PAGE - pick(2 * DEPTH * PAGE)));
 		break;
@@ -214,7 +221,8 @@ static pid_t scribbler_start(enum kind kind, long seed, long pause_usec, _Atomic
 	pid_t pid = 0;
 
 	s = (struct scribbler){ .name = kind_names[kind], .in_flight = in_flight };
-	s.fd = open(kind == KIND_TREE || kind > KIND_MIXED ? "sleepy" : s.name, O_RDWR | O_CREAT, 0600);
+	s.fd = open(kind == KIND_TREE || kind > KIND_MIXED ? "sleepy" : s.name, O_RDWR | O_CREAT,
+		    0600);
 	for (off_t at = lseek(s.fd, 0, SEEK_END); kind != KIND_REPLACE && at < PAGES * PAGE;
 	     at += (off_t)sizeof(s.data)) {
 		scramble(&s);
@@ -229,7 +237,8 @@ static pid_t scribbler_start(enum kind kind, long seed, long pause_usec, _Atomic
 	srand48(seed * KINDS + kind);
 	s.direct = open(s.name, O_RDWR | O_DIRECT);
 	s.mapped = mmap(nullptr, PAGES * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, s.fd, 0);
-	if (s.mapped == MAP_FAILED || (kind == KIND_AIO && syscall(SYS_io_setup, DEPTH, &s.context) < 0))
+	if (s.mapped == MAP_FAILED ||
+	    (kind == KIND_AIO && syscall(SYS_io_setup, DEPTH, &s.context) < 0))
 		_exit(EXIT_FAILURE);
 	for (;;) {
 		scribble(&s, kind);

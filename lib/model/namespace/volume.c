@@ -20,8 +20,8 @@ const char *const copy_state_names[] = {
 const char *const proof_names[] = { "none", "contents", "file-system", NULL };
 const char *const capture_kind_names[] = { "manual", "deploy", "standby", "export", NULL };
 const char *const step_state_names[] = { "running", "done", "failed", NULL };
-const char *const pass_stage_names[] = { "preparing", "ready",  "frozen", "captured",
-				    "thawed", "lapsed", NULL };
+const char *const pass_stage_names[] = { "preparing", "ready",	"frozen", "captured",
+					 "thawed",    "lapsed", NULL };
 
 /* The rows that name a copy within its namespace. */
 #define COPY_FIELDS(type)                                                             \
@@ -39,7 +39,7 @@ const char *const pass_stage_names[] = { "preparing", "ready",  "frozen", "captu
 	FIELD(type, member, CODEC_BOOL, .flags = CODEC_OMIT, .note = note_)
 #define COUNT(type, member, note_) \
 	FIELD(type, member, CODEC_INT, .flags = CODEC_OMIT, .max = INT64_MAX, .note = note_)
-#define TRACKING(type)                                                                 \
+#define TRACKING(type)                                                                  \
 	FIELD(type, tracking, CODEC_ENUM, .flags = CODEC_OMIT, .names = tracking_names, \
 	      .note = "whether passes read only the changed blocks")
 #define ORIGIN(type) \

@@ -225,7 +225,7 @@ struct volume_send {
 	struct ticket ticket;
 	int64_t rate; /* bytes per second; 0: unlimited */
 	bool tracked; /* it reads only the changed blocks if it can */
-	int64_t bytes; /* disk space of the volume */
+	int64_t bytes;		 /* disk space of the volume */
 	struct instant *instant; /* NULL: it freezes nothing itself */
 };
 enum step_state { VOLUME_STEP_RUNNING, VOLUME_STEP_DONE, VOLUME_STEP_FAILED };

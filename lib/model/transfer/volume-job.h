@@ -56,7 +56,8 @@ enum job_kind {
 	 * done at once if another job does so, or none can. */
 	JOB_TRACK,
 	/* Reads all files, and notes the blocks that differ from the sums of `listing`, and from
-	 * those of the listing `name` if that is set. It continues an audit that was interrupted. */
+	 * those of the listing `name` if that is set. It continues an audit that was interrupted.
+	 */
 	JOB_AUDIT,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */

@@ -75,12 +75,14 @@ void pacing_way_notes(const struct snapshot *snapshot, struct problem_list *note
 
 		for (size_t j = 0; j < head->n_volumes; j++) {
 			const struct head_volume *volume = &head->volumes[j];
-			const struct volume_pause *pause = volume->standby_pause ?: volume->backup_pause;
+			const struct volume_pause *pause =
+				volume->standby_pause ?: volume->backup_pause;
 
 			if (pause && pause->tracking && pause->tracking != TRACKING_ON)
 				problem_add(notes, PROBLEM_VOLUME_UNTRACKED,
 					    OBJECT_OF(head->ns, volume->name),
-					    next_step_new("run `ployzctl protect --dry-run` to see its pause"),
+					    next_step_new("run `ployzctl protect --dry-run` to see "
+							  "its pause"),
 					    "the pause of volume %s/%s grows with its size: %s",
 					    head->ns, volume->name, pacing_way(volume));
 		}

@@ -14,10 +14,14 @@ static int index_of(const char *const *names, const char *name)
 /* `own` and `other` are the stages of two passes on this machine; the second may not have begun. */
 static void decide(const struct words *options, const char *const *, struct strbuf *result)
 {
-	static const char *const freezes[] = { "pausing", "failed", "held", "resuming", "resumed", "lapsed" };
-	static const char *const actions[] = { "wait", "freeze", "capture", "thaw", "succeed", "lapse" };
-	const struct instant instant = { .volumes = 2,
-					 .reached = index_of(pass_stage_names, word(options, "reached") ?: "frozen") };
+	static const char *const freezes[] = { "pausing",  "failed",  "held",
+					       "resuming", "resumed", "lapsed" };
+	static const char *const actions[] = { "wait", "freeze",  "capture",
+					       "thaw", "succeed", "lapse" };
+	const struct instant instant = {
+		.volumes = 2,
+		.reached = index_of(pass_stage_names, word(options, "reached") ?: "frozen")
+	};
 	struct instant_view view = { .instant = &instant,
 				     .stage = index_of(pass_stage_names, word(options, "own")),
 				     .is_listing = word(options, "listing"),
@@ -42,15 +46,27 @@ static const struct row steps[] = {
 	{ "the capture waits for the pause", { "own=ready other=ready freeze=pausing" }, "wait" },
 	{ "and then begins", { "own=ready other=ready freeze=held" }, "capture" },
 	{ "once", { "own=frozen other=captured freeze=held" }, "wait" },
-	{ "the thaw waits for the other volume", { "own=captured other=frozen freeze=held" }, "wait" },
-	{ "and for the freeze of each machine", { "own=captured other=captured freeze=held reached=ready" }, "wait" },
+	{ "the thaw waits for the other volume",
+	  { "own=captured other=frozen freeze=held" },
+	  "wait" },
+	{ "and for the freeze of each machine",
+	  { "own=captured other=captured freeze=held reached=ready" },
+	  "wait" },
 	{ "and then begins", { "own=captured other=captured freeze=held" }, "thaw" },
-	{ "also after that of the other volume", { "own=captured other=thawed freeze=held" }, "thaw" },
-	{ "the instant counts only after the thaw", { "own=captured other=captured freeze=resuming" }, "wait" },
+	{ "also after that of the other volume",
+	  { "own=captured other=thawed freeze=held" },
+	  "thaw" },
+	{ "the instant counts only after the thaw",
+	  { "own=captured other=captured freeze=resuming" },
+	  "wait" },
 	{ "and then does", { "own=captured other=captured freeze=resumed" }, "succeed" },
-	{ "a freeze that has lapsed ends the attempt", { "own=captured other=captured freeze=lapsed" }, "lapse" },
+	{ "a freeze that has lapsed ends the attempt",
+	  { "own=captured other=captured freeze=lapsed" },
+	  "lapse" },
 	{ "so does one that has failed", { "own=ready other=ready freeze=failed" }, "lapse" },
-	{ "and another volume without an instant", { "own=frozen other=lapsed freeze=held" }, "lapse" },
+	{ "and another volume without an instant",
+	  { "own=frozen other=lapsed freeze=held" },
+	  "lapse" },
 	{ "also on another machine", { "own=preparing reached=lapsed" }, "lapse" },
 	{ "an instant that has succeeded stays", { "own=thawed other=lapsed" }, "wait" },
 	{ "and a lapse happens once", { "own=lapsed other=lapsed" }, "wait" },

@@ -8,11 +8,14 @@ static constexpr int64_t NOW_HOURS = 1000;
 /* `read` and `ended` are hours before now. */
 static void lasts(const struct words *options, const char *const *, struct strbuf *result)
 {
-	const struct trust trust = { (uint64_t)((NOW_HOURS - word_number(options, "read", 0)) * HOUR_USEC),
-				     (uint64_t)((NOW_HOURS - word_number(options, "ended", 0)) * HOUR_USEC),
-				     word(options, "tracked") };
+	const struct trust trust = {
+		(uint64_t)((NOW_HOURS - word_number(options, "read", 0)) * HOUR_USEC),
+		(uint64_t)((NOW_HOURS - word_number(options, "ended", 0)) * HOUR_USEC),
+		word(options, "tracked")
+	};
 
-	put(result, trust_lasts(&trust, NOW_HOURS * HOUR_USEC, word(options, "backup")) ? "yes" : "no");
+	put(result,
+	    trust_lasts(&trust, NOW_HOURS * HOUR_USEC, word(options, "backup")) ? "yes" : "no");
 }
 
 static const struct row periods[] = {
@@ -30,7 +33,8 @@ static const struct row periods[] = {
 static void judge(const struct words *options, const char *const *, struct strbuf *result)
 {
 	static const char *const states[] = { "equal", "reading", "unread", "differs", "changed" };
-	const struct volume_step step = { .state = word(options, "failed") ? VOLUME_STEP_FAILED : VOLUME_STEP_DONE,
+	const struct volume_step step = { .state = word(options, "failed") ? VOLUME_STEP_FAILED
+									   : VOLUME_STEP_DONE,
 					  .digest = word(options, "digest"),
 					  .contents = word(options, "contents") };
 
@@ -40,7 +44,9 @@ static void judge(const struct words *options, const char *const *, struct strbu
 static const struct row verdicts[] = {
 	{ "the same contents", { "digest=d contents=c" }, "equal" },
 	{ "also with other metadata", { "digest=x contents=c" }, "equal" },
-	{ "other contents with the same metadata were missed", { "digest=d contents=x" }, "differs" },
+	{ "other contents with the same metadata were missed",
+	  { "digest=d contents=x" },
+	  "differs" },
 	{ "with other metadata, they were written later", { "digest=x contents=x" }, "changed" },
 	{ "a failed reading proves nothing", { "failed digest=d contents=c" }, "unread" },
 };

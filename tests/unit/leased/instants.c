@@ -29,7 +29,8 @@ static void ask(const struct words *options, const char *const *input, struct st
 		volumes[i] = (struct move){
 			.survey = { .role = word(&words[i], "moves") ? ROLE_MOVE : ROLE_SNAPSHOT,
 				    .from = word(&words[i], "on") ?: "m1",
-				    .rollout_rtt_usec = (uint64_t)word_number(&words[i], "rtt", 0) * MS },
+				    .rollout_rtt_usec =
+					    (uint64_t)word_number(&words[i], "rtt", 0) * MS },
 			.tracking = word(&words[i], "xfs") ? TRACKING_FILE_SYSTEM : TRACKING_ON,
 			.pass.stage = stage_of(word(&words[i], "stage")),
 		};
@@ -64,7 +65,9 @@ static const struct row stages[] = {
 	{ "two wait for each other", { "", "stage=ready", "on=m2" }, "preparing preparing 1" },
 	{ "until both are ready", { "", "stage=frozen", "on=m2 stage=ready" }, "ready ready 1" },
 	{ "and frozen", { "", "stage=frozen", "on=m2 stage=captured" }, "frozen frozen 1" },
-	{ "a volume that moves takes no part", { "", "stage=thawed", "on=m2 moves" }, "thawed thawed 1" },
+	{ "a volume that moves takes no part",
+	  { "", "stage=thawed", "on=m2 moves" },
+	  "thawed thawed 1" },
 	{ "nor on the same machine", { "", "stage=thawed", "moves" }, "thawed thawed 1" },
 	{ "one lapse ends the attempt", { "", "stage=thawed", "stage=lapsed" }, "lapsed lapsed 2" },
 };

@@ -19,8 +19,9 @@ static struct spans spans_of(const char *text)
 static void put_spans(struct strbuf *result, const struct spans *spans)
 {
 	for (size_t i = 0; i < spans->count; i++) {
-		_cleanup_free_ char *text = xasprintf("%llu-%llu", (unsigned long long)spans->items[i].start,
-						      (unsigned long long)spans->items[i].end);
+		_cleanup_free_ char *text =
+			xasprintf("%llu-%llu", (unsigned long long)spans->items[i].start,
+				  (unsigned long long)spans->items[i].end);
 
 		put(result, text);
 	}
@@ -35,13 +36,16 @@ static void combine(const struct words *options, const char *const *input, struc
 	if (word(options, "subtract"))
 		spans_subtract(&a, &b);
 	if (word(options, "has"))
-		put(result, spans_have(&a, (uint64_t)word_number(options, "has", 0)) ? "yes" : "no");
+		put(result,
+		    spans_have(&a, (uint64_t)word_number(options, "has", 0)) ? "yes" : "no");
 	else
 		put_spans(result, &a);
 }
 
 static const struct row combinations[] = {
-	{ "spans are sorted, and those that touch are joined", { "", "5-7 1-3 3-4 6-9 2-3", "" }, "1-4 5-9" },
+	{ "spans are sorted, and those that touch are joined",
+	  { "", "5-7 1-3 3-4 6-9 2-3", "" },
+	  "1-4 5-9" },
 	{ "an empty span is none", { "", "4-4 6-5", "" }, "" },
 	{ "a union", { "unite", "1-3 8-9 20-21", "0-1 5-6 7-12" }, "0-3 5-6 7-12 20-21" },
 	{ "with nothing", { "unite", "", "1-2" }, "1-2" },
@@ -71,7 +75,8 @@ static struct layout layout_of(const char *text)
 /* The blocks have 10 bytes. */
 static void compare(const struct words *, const char *const *input, struct strbuf *result)
 {
-	_cleanup_(layout_clear) struct layout before = layout_of(input[1]), now = layout_of(input[2]);
+	_cleanup_(layout_clear) struct layout before = layout_of(input[1]),
+					      now = layout_of(input[2]);
 	_cleanup_(spans_clear) struct spans bytes = {}, blocks = {};
 
 	changes_moved(&before, &now, &bytes);
@@ -82,15 +87,21 @@ static void compare(const struct words *, const char *const *input, struct strbu
 static const struct row comparisons[] = {
 	{ "the same addresses", { "", "40 0:100+40", "40 0:100+40" }, "" },
 	{ "in other extents", { "", "40 0:100+40", "40 0:100+15 15:115+25" }, "" },
-	{ "half of a block has moved", { "", "40 0:100+40", "40 0:100+15 15:500+5 20:120+20" }, "1-2" },
+	{ "half of a block has moved",
+	  { "", "40 0:100+40", "40 0:100+15 15:500+5 20:120+20" },
+	  "1-2" },
 	{ "a hole was punched", { "", "40 0:100+40", "40 0:100+10 30:130+10" }, "1-3" },
 	{ "or filled", { "", "40 0:100+10", "40 0:100+10 30:900+10" }, "3-4" },
 	{ "holes stay", { "", "40 20:100+10", "40 20:100+10" }, "" },
-	{ "an unknown address is never the same", { "", "30 0:100+10 10:0+10", "30 0:100+10 10:0+10" }, "1-2" },
+	{ "an unknown address is never the same",
+	  { "", "30 0:100+10 10:0+10", "30 0:100+10 10:0+10" },
+	  "1-2" },
 	{ "blocks have shifted", { "", "40 0:100+40", "40 0:100+10 10:120+20" }, "1-4" },
 	{ "the file has grown within its last block", { "", "25 0:100+25", "27 0:100+27" }, "2-3" },
 	{ "or by a hole", { "", "25 0:100+25", "50 0:100+25" }, "2-5" },
-	{ "it has shrunk within a hole of its last block", { "", "29 0:100+25", "27 0:100+25" }, "2-3" },
+	{ "it has shrunk within a hole of its last block",
+	  { "", "29 0:100+25", "27 0:100+25" },
+	  "2-3" },
 	{ "or to the end of a block", { "", "40 0:100+40", "20 0:100+20" }, "" },
 };
 
@@ -135,7 +146,9 @@ static void recall(const struct words *options, const char *const *, struct strb
 	} else {
 		const uint64_t exact = periods - layout.mark_usec / 10;
 
-		put(result, offsets.count >= exact && spans_have(&offsets, layout.mark_usec) ? "all" : "missing");
+		put(result, offsets.count >= exact && spans_have(&offsets, layout.mark_usec)
+				    ? "all"
+				    : "missing");
 		put(result, offsets.count <= exact + exact / 4 ? "and few more" : "and too many");
 		put_number(result, "periods=", (int64_t)history.count);
 	}
@@ -151,7 +164,9 @@ static const struct row memories[] = {
 	{ "until its own mark", { "since=22 lost=2" }, "20-21" },
 	{ "without room, the oldest writes are unknown", { "since=9 room=2" }, "unknown" },
 	{ "and the others stay", { "since=10 room=2" }, "10-11 20-21" },
-	{ "merged periods answer for an old mark", { "periods=5000 since=20000" }, "all and few more periods=64" },
+	{ "merged periods answer for an old mark",
+	  { "periods=5000 since=20000" },
+	  "all and few more periods=64" },
 	{ "and for a recent one", { "periods=5000 since=49900" }, "all and few more periods=64" },
 };
 
