@@ -108,6 +108,29 @@ static void give_append(const char *rest, struct answer *answer)
 		close(fd);
 }
 
+/* indexed/OFFSET/LINE/PATH: like append/LINE/PATH, but first writes LINE at OFFSET of the file
+ * PATH.index, without a sync. That file is too large for a tracked copy to read it in full. */
+static void give_indexed(const char *rest, struct answer *answer)
+{
+	static constexpr off_t INDEX_BYTES = 256 << 10;
+	char *line = nullptr, path[1024];
+	const off_t offset = strtol(rest, &line, 10);
+	size_t size = 0;
+	int fd = -1;
+
+	line += *line == '/';
+	size = strcspn(line, "/");
+	snprintf(path, sizeof(path), "%s.index", line + size);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	if (fd >= 0 && fallocate(fd, 0, 0, INDEX_BYTES) == 0 &&
+	    pwrite(fd, line, size, offset) == (ssize_t)size)
+		give_append(line, answer);
+	else
+		say(answer, 500, "%s: %s\n", path, strerror(errno));
+	if (fd >= 0)
+		close(fd);
+}
+
 static void give_slow(const char *rest, struct answer *answer)
 {
 	wait_ms(strtol(rest, NULL, 10));
@@ -259,11 +282,11 @@ static void give_name(const char *rest, struct answer *answer)
 }
 
 static const struct page pages[] = {
-	{ "/env/", give_env },	   { "/file/", give_file },	{ "/slow/", give_slow },
-	{ "/exit/", give_exit },   { "/health", give_health },	{ "/sick", give_sick },
-	{ "/well", give_well },	   { "/fetch/", give_fetch },	{ "/resolve/", give_resolve },
-	{ "/bytes/", give_bytes }, { "/append/", give_append }, { "/work/", give_work },
-	{ "/block/", give_block }, { "/", give_name },
+	{ "/env/", give_env },	   { "/file/", give_file },	  { "/slow/", give_slow },
+	{ "/exit/", give_exit },   { "/health", give_health },	  { "/sick", give_sick },
+	{ "/well", give_well },	   { "/fetch/", give_fetch },	  { "/resolve/", give_resolve },
+	{ "/bytes/", give_bytes }, { "/append/", give_append },	  { "/work/", give_work },
+	{ "/block/", give_block }, { "/indexed/", give_indexed }, { "/", give_name },
 };
 
 static bool send_all(int fd, const char *data, size_t size)

@@ -13,7 +13,7 @@ our @EXPORT = qw(members machines_up state_of since gateway_of break_machine rep
 	await_answers use_stores break_pair break_direction was_cut_off signal_daemon copies records_in writers import_image restore_image
 	machine_name destroy_machine await_silence replace_machine add_ballast change_ballast ballast_in fill_disk free_disks
 	use_repository containers
-	has_all_machines save_disk journals);
+	has_all_machines save_disk journals index_in);
 
 my @MACHINES = map { "m$_" } 1 .. split ' ', $ENV{GATEWAYS} // '';
 my $STREAMS = 6;
@@ -354,6 +354,11 @@ sub copies {
 sub records_in {
 	my ($machine, $name) = split m{/}, $_[0];
 	return split ' ', read_file "$ENV{LAB}/$machine/engine/volumes/$name/_data/journal";
+}
+
+sub index_in {
+	my ($machine, $name) = split m{/}, $_[0];
+	return read_file "$ENV{LAB}/$machine/engine/volumes/$name/_data/journal.index";
 }
 
 # The records of each copy of a volume on the machine's disk, by its file, with any engine and driver.

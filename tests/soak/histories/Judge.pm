@@ -11,7 +11,7 @@ use List::Util qw(any);
 use Model;
 use Namespace;
 
-our @EXPORT = qw(judge judge_past judge_ballast);
+our @EXPORT = qw(judge judge_past judge_ballast judge_tracking);
 
 # testsvc returns no more of a file.
 my $BODY_MAX = 65536;
@@ -64,6 +64,23 @@ sub judge_ballast {
 	die "$space->{copy} has no ballast\n" if !length $ballast;
 	violation 'wrong-copy', "the ballast of $_ differs from that of $space->{copy}"
 		for grep { ballast_in($_) ne $ballast } @{ $standby->{copies} };
+}
+
+# The service writes each record into the index before the journal. Only the index is large enough for the tracker.
+sub judge_index {
+	my ($space, @names) = @_;
+	my $index = index_in $space->{copy};
+	my @missing = grep { index($index, $_, Model::offset_of($_)) != Model::offset_of($_) } @names;
+	violation 'wrong-copy', "the index of $space->{name} on $space->{copy} lacks " . some(@missing) if @missing;
+}
+
+# The last copy of the volume has read only the changed blocks.
+sub judge_tracking {
+	my ($space) = @_;
+	my $head = Command->query(qw(--json ns show), $space->{name});
+	return if $head->output =~ /"tracking":"on"/;
+	$head->show;
+	violation 'tracker-unused', "the last copy of $space->{name} has not used the tracker";
 }
 
 # The checks that need no running service.
@@ -124,6 +141,7 @@ sub judge {
 	violation 'wrong-records', "$space->{name} on $space->{copy} must not have " . some(@{ $best->{forbidden} })
 		if @{ $best->{forbidden} };
 	$space->{contents} = [ map { $_->{content} } grep { !$_->{errors} } @results ];
+	judge_index $space, @names;
 	judge_disks $space;
 	note "$space->{name} serves the expected " . @names . " records from $space->{copy}";
 	return @names;

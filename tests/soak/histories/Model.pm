@@ -18,6 +18,12 @@ use List::Util qw(any min);
 
 our $NEVER = 9**9**9;
 
+# The place of a record in the index beside the journal. Its name has the namespace's letter, a machine and a number.
+sub offset_of {
+	my ($letter, $machine, $number) = $_[0] =~ /^([a-z])([1-3])\.(\d+)$/ or die "$_[0] is no record\n";
+	return (($number * 3 + $machine) * 26 + ord($letter) - ord('a')) * 8;
+}
+
 sub span {
 	my ($namespace, $may_from, $must_from) = @_;
 	return { namespace => $namespace, may_from => $may_from, must_from => $must_from, must_to => $NEVER, may_to => $NEVER };

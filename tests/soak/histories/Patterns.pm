@@ -362,6 +362,7 @@ sub refresh {
 		judge_ballast $space, $keeper;
 	};
 	$refresh->() for 1 .. pick 2, 3;
+	judge_tracking $space;
 	change_ballast $space->{name};
 	disturb $space, 'refresh', qw(volume standby), $space->volume, '--on', $keeper;
 	judge $space;

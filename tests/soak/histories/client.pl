@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# Writes numbered records to a namespace's journal through one gateway, until it is killed.
+# Writes numbered records to a namespace's journal and its index through one gateway, until it is killed.
 #
 #   client.pl NAMESPACE PREFIX ADDRESS   prints `sent RECORD TIME` before each request, and `acked RECORD TIME`
 use strict;
@@ -7,6 +7,7 @@ use warnings;
 use lib 'tests/soak/histories';
 use HTTP::Tiny;
 use History;
+use Model;
 
 my ($namespace, $prefix, $address) = @ARGV;
 my $http = HTTP::Tiny->new(timeout => 3, keep_alive => 0, proxy => undef, http_proxy => undef);
@@ -15,7 +16,8 @@ $| = 1;
 for (my $number = 1; ; $number++) {
 	my $record = "$prefix.$number";
 	printf "sent %s %.6f\n", $record, now;
-	my $response = $http->get("http://$namespace.test/append/$record/data/journal", { peer => $address });
+	my $offset = Model::offset_of($record);
+	my $response = $http->get("http://$namespace.test/indexed/$offset/$record/data/journal", { peer => $address });
 	printf "acked %s %.6f\n", $record, now if $response->{success} && $response->{content} eq "stored\n";
 	# The pause grows, because testsvc returns only 64 KiB of a file.
 	pause 0.3 + $number / 500;
