@@ -62,7 +62,7 @@ static void on_writers_listed(const struct map *volumes, const char *, void *use
 
 	transfer->inventory = nullptr;
 	transfer->freeze_usec = MAX2(instant_of(transfer)->limit, FREEZE_USEC);
-	if (volume && snapshots_freeze_writers(transfer, volume) == 0)
+	if (volume && pausing_begin(transfer, volume) == 0)
 		freeze_watch(transfer->freeze, instant_of(transfer)->limit);
 	else
 		end_freeze(transfer, STAGE_LAPSED);

@@ -220,6 +220,10 @@ void creation_provide(struct bus_call *call, void *request, void *userdata);
  * transfer, and repeats this call. */
 bool creation_awaits_images(struct transfer *transfer, int64_t bytes, loop_fn again);
 
+/* --- pausing.c */
+/* Sets `freeze`, with the limit `freeze_usec`. Returns 0 or a negative errno. */
+int pausing_begin(struct transfer *transfer, const struct engine_volume *volume);
+
 /* --- snapshots.c: agentd.volume.freeze, thaw, clone, keep and trim */
 void snapshots_freeze(struct bus_call *call, void *request, void *userdata);
 void snapshots_thaw(struct bus_call *call, void *request, void *userdata);
@@ -227,8 +231,6 @@ void snapshots_clone(struct bus_call *call, void *request, void *userdata);
 void snapshots_keep(struct bus_call *call, void *request, void *userdata);
 void snapshots_trim(struct bus_call *call, void *request, void *userdata);
 void snapshots_freezer_changed(struct agentd *agentd);
-/* Sets `freeze`, with the limit `freeze_usec`. Returns 0 or a negative errno. */
-int snapshots_freeze_writers(struct transfer *transfer, const struct engine_volume *volume);
 /* Appends the standbys, and the guarded and received copies. With `ns`, these are only those of
  * that namespace, and also the snapshots of its deploys. */
 void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_copy **copies,
