@@ -228,6 +228,18 @@ static int take_answer(struct sending *s, const struct change *change)
 
 /* --- the contents of one file */
 
+static bool sends_whole_volume(const struct sending *s)
+{
+	return s->changes->first && !s->work->job->basis;
+}
+
+/* Compression could slow such a pass down, unless that yields to a service anyway. The other passes
+ * determine the pause, and have little data. */
+static bool compresses(const struct sending *s)
+{
+	return s->packer && (!sends_whole_volume(s) || pace_yields(s->work->pace));
+}
+
 static int flush_run(struct sending *s)
 {
 	const size_t size = s->run_size;
@@ -241,12 +253,14 @@ static int flush_run(struct sending *s)
 	if (!size)
 		return 0;
 	/* The call fails if the result would be larger. */
-	if (s->packer)
+	if (compresses(s))
 		packed = ZSTD_compressCCtx(s->packer, s->packed, size, s->run, size, 1);
-	if (packed && !ZSTD_isError(packed))
-		return put(s, (struct frame){ FRAME_PACKED, (uint32_t)packed, s->run_index },
-			   s->packed);
-	return put(s, (struct frame){ FRAME_DATA, (uint32_t)size, s->run_index }, s->run);
+	if (!packed || ZSTD_isError(packed))
+		return put(s, (struct frame){ FRAME_DATA, (uint32_t)size, s->run_index }, s->run);
+	/* The progress of such a pass is shown as a part of the volume's size. */
+	if (sends_whole_volume(s))
+		s->work->report->done_bytes += (int64_t)(size - packed);
+	return put(s, (struct frame){ FRAME_PACKED, (uint32_t)packed, s->run_index }, s->packed);
 }
 
 static bool continues_run(const struct sending *s, const struct block *block)
@@ -330,7 +344,18 @@ static int end_file(struct sending *s, const char *path, const struct delta *del
 	return r < 0 ? r : put(s, (struct frame){ FRAME_DONE, sizeof(end), 0 }, &end);
 }
 
-/* Only a whole file is read at a pace, because the rounds must catch up with its writers. */
+/* A first pass may have the changes of an hour. The later ones must catch up with the writers. */
+static struct pace *pace_for(const struct sending *s, bool is_whole)
+{
+	const struct volume_job *job = s->work->job;
+	struct pace *pace = s->work->pace;
+
+	if (!pace || job->final || (!is_whole && job->pass > 1))
+		return NULL;
+	pace->reads_changes = !is_whole;
+	return pace;
+}
+
 static int send_contents(struct sending *s, const struct change *change, int fd, bool known,
 			 struct delta *delta)
 {
@@ -354,8 +379,7 @@ static int send_contents(struct sending *s, const struct change *change, int fd,
 	r = r ?: plan_patch(s, delta, &summary, &lacking) ?: begin_file(s, delta, &summary, known);
 	spans_unite(&delta->blocks, &lacking);
 	if (r == 0 && job->tracked)
-		r = delta_read(delta, fd, &extent,
-			       job->final || (known && delta->trusted) ? NULL : s->work->pace);
+		r = delta_read(delta, fd, &extent, pace_for(s, !known || !delta->trusted));
 	else if (r == 0)
 		r = extent_read(&extent);
 	return r < 0 ? r : end_file(s, change->path, delta, &summary);
@@ -501,9 +525,7 @@ static int prepare(struct sending *s)
 
 	s->patch.send = send_block;
 	s->patch.userdata = s;
-	/* The later passes determine the pause, and have little data, so compression costs little.
-	 */
-	if (!job->local && (!s->changes->first || job->basis))
+	if (!job->local)
 		s->packer = ZSTD_createCCtx();
 	s->begun_usec = boot_now_usec();
 	s->in = frame_open_stream(work->stream, "r");

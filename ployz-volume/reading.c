@@ -1,6 +1,6 @@
-/* Reads chosen blocks of a file without disturbing its service. The kernel reads nothing ahead, the
- * pages of a batch are requested together, and those that were not cached before are dropped. A
- * page that stayed could also be outdated by a direct write. */
+/* Reads chosen blocks of a file without disturbing its service. The pages of a batch are requested
+ * together, and those that were not cached before are dropped. A page that stayed could also be
+ * outdated by a direct write. */
 #include <fcntl.h>
 #include <sys/mman.h>
 
@@ -8,10 +8,16 @@
 
 static constexpr size_t BATCH_BYTES = 1 << 20;
 static constexpr size_t BATCH_RUNS = 32;
+/* A page that a service has read ahead makes the kernel read further ahead for this reader too. So
+ * a long reading notes which pages are cached this far in advance. */
+static constexpr uint64_t AHEAD_BYTES = 32 << 20;
+/* The kernel drops such pages only in whole groups, of at most this size. */
+static constexpr uint64_t GROUP_BYTES = 2 << 20;
 
 struct batch {
 	const struct extent *extent;
 	struct pace *pace;
+	struct stat st;
 	struct span runs[BATCH_RUNS]; /* bytes */
 	size_t count;
 	uint64_t bytes;
@@ -31,6 +37,37 @@ static void find_cold(int fd, struct span run, struct spans *cold)
 			if (!(cached[(at - start) / page] & 1U))
 				spans_add(cold, at, at + page);
 	munmap(map, run.end - start);
+}
+
+/* Makes `noted` begin with the batch, and reach beyond it. */
+static void look_ahead(const struct batch *batch, struct cold_pages *noted)
+{
+	const uint64_t start = batch->runs->start - batch->runs->start % GROUP_BYTES;
+	const uint64_t end = batch->runs[batch->count - 1].end + AHEAD_BYTES;
+	struct span *range = &noted->range;
+	struct spans pages = {};
+
+	if (noted->inode != batch->st.st_ino || start < range->start || start > range->end)
+		range->end = start;
+	noted->inode = batch->st.st_ino;
+	range->start = start;
+	spans_copy(&pages, &noted->pages, *range, start);
+	for (; range->end < MIN2(end, (uint64_t)batch->st.st_size); range->end += BATCH_BYTES)
+		find_cold(batch->extent->fd, (struct span){ range->end, range->end + BATCH_BYTES },
+			  &pages);
+	spans_clear(&noted->pages);
+	noted->pages = pages;
+}
+
+static void find_cold_runs(const struct batch *batch, struct spans *cold)
+{
+	if (batch->pace)
+		look_ahead(batch, &batch->pace->noted);
+	for (const struct span *run = batch->runs; run < batch->runs + batch->count; run++)
+		if (batch->pace)
+			spans_copy(cold, &batch->pace->noted.pages, *run, run->start);
+		else
+			find_cold(batch->extent->fd, *run, cold);
 }
 
 /* Returns the size of the pages. */
@@ -55,13 +92,17 @@ static int read_batch(struct batch *batch)
 	uint64_t cold_bytes = 0;
 	int r = 0;
 
-	for (size_t i = 0; i < batch->count; i++)
-		find_cold(run.fd, batch->runs[i], &cold);
+	find_cold_runs(batch, &cold);
 	cold_bytes = advise(run.fd, &cold, POSIX_FADV_WILLNEED);
 	for (size_t i = 0; r == 0 && i < batch->count; i++) {
 		run.start = (int64_t)batch->runs[i].start;
 		run.end = (int64_t)batch->runs[i].end;
 		r = extent_read_data(&run);
+	}
+	if (batch->pace) {
+		spans_clear(&cold);
+		spans_copy(&cold, &batch->pace->noted.pages, (struct span){ 0, (uint64_t)run.end },
+			   0);
 	}
 	advise(run.fd, &cold, POSIX_FADV_DONTNEED);
 	if (batch->pace && cold_bytes)
@@ -87,7 +128,7 @@ static int add_data(struct batch *batch, uint64_t start, uint64_t end)
 int reading_run(const struct extent *extent, const struct spans *blocks, struct pace *pace)
 {
 	struct batch batch = { .extent = extent, .pace = pace };
-	int r = 0;
+	int r = fstat(extent->fd, &batch.st) < 0 ? -errno : 0;
 
 	posix_fadvise(extent->fd, 0, 0, POSIX_FADV_RANDOM);
 	for (size_t i = 0; r == 0 && i < blocks->count; i++) {
@@ -99,5 +140,5 @@ int reading_run(const struct extent *extent, const struct spans *blocks, struct 
 			r = extent_find_data(&span, &at, &end)
 				    ?: add_data(&batch, (uint64_t)at, (uint64_t)end);
 	}
-	return r < 0 ? r : read_batch(&batch);
+	return r < 0 || !batch.count ? r : read_batch(&batch);
 }

@@ -121,9 +121,20 @@ void delta_clear(struct delta *delta);
 struct pace {
 	const struct device *device;
 	uint64_t *waited_usec;
-	uint64_t probed_usec, yields_until_usec;
+	uint64_t probed_usec, yields_until_usec, due_usec;
 	double bytes, usec; /* of the last reading at full speed */
+	bool reads_changes; /* and so must be faster than the writes to the disk */
+	double written_per_usec;
+	uint64_t first_usec, first_sectors; /* of the first probe */
+	/* The pages in a range of a file that were not cached before the reader came near. */
+	struct cold_pages {
+		ino_t inode;
+		struct span range;
+		struct spans pages;
+	} noted;
 };
+/* `pace` may be nullptr. */
+bool pace_yields(const struct pace *pace);
 /* Is called after each read that has waited for the disk. */
 void pace_keep(struct pace *pace, uint64_t bytes, uint64_t usec);
 

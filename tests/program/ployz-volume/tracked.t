@@ -33,7 +33,12 @@ like "$out" 'freezes=2 lapsed=0 trusted=2 .*wrong=0$' 'the other copy gets it to
 is "$(stat -c %s "$disk/sender-state/sent1.blocks" "$disk/sender-state/got1.blocks")" "$sums_bytes" 'the sums are updated in place'
 
 change 400
+uncache
+dd if="$from/table" of=/dev/null bs=8K count=20 status=none
+within 30 grep -q '^ *0  *0$' "/sys/dev/block/$(stat -c %Hd:%Ld "$from")/inflight"
+cached=$(fincore -bno RES "$from/table")
 audit
+is "$(fincore -bno RES "$from/table")" "$cached" 'a full reading leaves the cache as it was, also where a service has read ahead'
 instants 2
 like "$out" 'freezes=2 .*missed=0 audited=2 wrong=0$' 'one audit serves both copies, and a tracked change is no miss'
 
