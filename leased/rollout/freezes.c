@@ -94,12 +94,16 @@ enum phase_result freezes_refuse(struct rollout *r, uint64_t usec)
 	const bool has_option = r->request->capture || r->request->lineage;
 	_cleanup_free_ char *needed = duration_human(usec), *limit = duration_human(r->freeze_usec);
 	_cleanup_free_ char *hint = pauses_refusal_step(usec, has_option ? "the command" : NULL);
+	_cleanup_free_ char *frozen = duration_human(r->frozen_usec);
+	_cleanup_free_ char *so_far =
+		r->frozen_usec ? xasprintf("shorter freezes of %s in all have not sufficed", frozen)
+			       : xstrdup("they were not frozen");
 
 	r->overrun_usec = usec;
 	return rollout_failf(r, FAILURE_FAILED, hint,
 			     "cannot copy volume %s/%s: its writers would be frozen for about %s, "
-			     "and the limit is %s; they were not frozen",
-			     move->survey.ns, move->volume->name, needed, limit);
+			     "and the limit is %s; %s",
+			     move->survey.ns, move->volume->name, needed, limit, so_far);
 }
 
 static void set_pause(struct volume_pause **pause, const struct rollout *r, const struct move *move,

@@ -122,6 +122,10 @@ grep -q between "$(data_dir "$(listed shop snapshot)")/journal" || wrong 'the sn
 succeeds volume rm shop/data late --yes
 case_result 'the watchdog thaws the writers of a job that stalls, and the next freeze makes the copy' "$work/out"
 
+! ctl volume snapshot shop --name never --max-pause 1ms >"$work/out" 2>&1 </dev/null || wrong 'a copy is made within 1 ms'
+said 'the limit is 1 ms; shorter freezes of [0-9]+ ms in all have not sufficed'
+case_result 'a refusal reports the freezes before it' "$work/out"
+
 # A stopped agentd cannot thaw, so the container is still frozen when both are killed.
 stalls volume snapshot shop --name never
 agentd=$(of_m1 -x agentd)
