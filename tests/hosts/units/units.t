@@ -121,7 +121,7 @@ on m1 ployzctl schedule rm night >/dev/null
 
 # --- ployz-volume copies a tree between two directories that its unit mounts read-only.
 
-cp "$BUILD/tool/volume-job" "$BUILD/tool/volume-tree" "$(lab_root m1)/usr/lib/ployz/"
+cp "$BUILD/tool/volume-job" "$BUILD/tool/volume-tree" "$BUILD/tool/instants" "$(lab_root m1)/usr/lib/ployz/"
 as_agentd() {
 	on m1 setpriv --reuid=ployz-agentd --regid=ployz-agentd --clear-groups /usr/lib/ployz/volume-job "$@"
 }
@@ -132,10 +132,28 @@ helper=/run/ployz/volume.sock
 on m1 mkdir /srv/from /home/to
 for seed in 1 2; do
 	on m1 /usr/lib/ployz/volume-tree /srv/from $seed 400 /srv/none
-	ok "pass $seed of a volume" as_agentd $helper '{"kind":"send","path":"/srv/from","listing":"test"}' \
+	ok "pass $seed of a volume" as_agentd $helper '{"kind":"send","path":"/srv/from","listing":"test","final":true}' \
 		$helper '{"kind":"receive","path":"/home/to"}' || lab_explain m1
 	is "$(digest_of /home/to)" "$(digest_of /srv/from || echo failed)" 'the copy is equal'
 done
+tracked=/var/lib/docker/tracked # the root is an overlay
+captures() {
+	on m1 setpriv --reuid=ployz-agentd --regid=ployz-agentd --clear-groups --inh-caps=+dac_override \
+		--ambient-caps=+dac_override /usr/lib/ployz/instants $helper $tracked/from $tracked/to 2
+}
+if [ "$(on m1 findmnt -no FSTYPE /var/lib/docker)" = ext4 ]; then
+	on m1 mkdir -p $tracked/from $tracked/to
+	on m1 dd if=/dev/urandom of=$tracked/from/table bs=8K count=100 status=none
+	start "$work/tracker.out" as_agentd $helper "{\"kind\":\"track\",\"path\":\"$tracked/from\"}"
+	ok 'the tracker starts in its unit' within 30 grep -q '"stage":"ready"' "$work/tracker.out" || diag "$(cat "$work/tracker.out")"
+	run captures
+	on m1 dd if=/dev/urandom of=$tracked/from/table bs=8K count=1 seek=7 conv=notrunc status=none
+	run captures
+	like "$out" 'freezes=2 .*trusted=2 .*wrong=0$' 'and a pass there uses it'
+	on m1 systemctl stop 'ployz-volume@*.service'
+else
+	skip 'the tracker in its unit' "$LAB_TMPDIR is not on ext4"
+fi
 run on m1 /usr/lib/ployz/volume-job $helper '{"kind":"check"}'
 like "$out" 'cannot accept a job from user 0' 'refused: a job from another user'
 is "$(lab_failed m1)" '' 'no unit has failed'
