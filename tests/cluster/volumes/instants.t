@@ -59,6 +59,21 @@ ends_well() {
 	within 90 ctl_ended "$work/out" && [ "$(ctl_code "$work/out")" -eq 0 ] || wrong "the command fails: $(cat "$work/out")"
 }
 
+# A stopped agentd cannot thaw. Fails, and lets the snapshot end, if the watchdog has been faster than the signal.
+stops_agentd_in_freeze() {
+	stalls volume snapshot shop --name never
+	agentd=$(of_m1 -x agentd)
+	began=$(date +%s.%N)
+	start "$work/stopper" stop_at_pause "$agentd"
+	kill -CONT "$engine"
+	within 30 grep -q stopped "$work/stopper" || wrong 'the container is not frozen'
+	has_paused || return 0
+	kill -CONT "$agentd" "$job"
+	ends_well
+	succeeds volume rm shop/data never --yes
+	return 1
+}
+
 has_new_agentd() { # has_new_agentd MACHINE PID
 	[ "$(cat "$lab/$1/run/agentd.pid")" != "$2" ] && on "$1" volume ls && ! is_unlisted "$1"
 }
@@ -126,14 +141,7 @@ case_result 'the watchdog thaws the writers of a job that stalls, and the next f
 said 'the limit is 1 ms; shorter freezes of [0-9]+ ms in all have not sufficed'
 case_result 'a refusal reports the freezes before it' "$work/out"
 
-# A stopped agentd cannot thaw, so the container is still frozen when both are killed.
-stalls volume snapshot shop --name never
-agentd=$(of_m1 -x agentd)
-began=$(date +%s.%N)
-start "$work/stopper" stop_at_pause "$agentd"
-kill -CONT "$engine"
-within 30 grep -q stopped "$work/stopper" || wrong 'the container is not frozen'
-! has_paused || wrong 'the container is thawed before the kill'
+stops_agentd_in_freeze || stops_agentd_in_freeze || stops_agentd_in_freeze || wrong 'the container is thawed before the kill'
 # shellcheck disable=SC2046 # a list of pids
 kill -KILL "$agentd" $(of_m1 -x ployz-volume)
 within 30 has_paused || wrong 'the container stays frozen'

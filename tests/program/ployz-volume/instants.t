@@ -17,6 +17,7 @@ is_right() { # is_right NAME
 	like "$out" "^freezes=$HALF .* missed=0 .*wrong=0$" "$1: no wrong block in $HALF freezes"
 	ok '  whose passes have trusted the tracker' test "$(echo "$out" | sed -n 's/.*trusted=\([0-9]*\).*/\1/p')" -ge $HALF
 	diag "$(echo "$out$err" | tail -n 20)"
+	diag "$(cut -d : -f 2- "$work/sender.log" | sort | uniq -c | sort -rn | head -n 5)"
 }
 
 disk_new ext4
