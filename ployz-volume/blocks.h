@@ -60,7 +60,7 @@ struct extent {
 	int64_t start, end; /* bytes; `start` is a multiple of BLOCK_BYTES */
 	block_fn fn;
 	void *userdata;
-	bool uncached; /* the reading leaves no further pages in the cache */
+	bool uncached;		     /* the reading leaves no further pages in the cache */
 	const struct layout *layout; /* its holes count as zeros; may be NULL */
 };
 /* Reads the range once, and calls `fn` for each block that is not all zeros. What lies beyond the

@@ -228,10 +228,10 @@ void comparisons_load(struct agentd *agentd)
 		r = file_read(path, RECORD_MAX_BYTES, &text, &size)
 			    ?: codec_parse(&original_schema, text, size, CODEC_LENIENT,
 					   (void **)&original, nullptr);
-		if (r < 0)
-			log_errno(LOG_WARNING, r, "cannot read %s", path);
-		else
+		if (r == 0)
 			add(agentd, original);
+		else
+			log_errno(LOG_WARNING, r, "cannot read %s", path);
 	}
 }
 

@@ -16,8 +16,8 @@
 
 struct kept_listing {
 	char *listing;
-	char *pair;			/* names the volume and the standby's machine */
-	char *path;			/* of the files that it describes */
+	char *pair; /* names the volume and the standby's machine */
+	char *path; /* of the files that it describes */
 	bool is_source;
 	struct trust trust;
 };

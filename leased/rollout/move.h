@@ -39,11 +39,11 @@ enum pass_state {
 struct pass {
 	enum pass_state state;
 	bool final;
-	bool ended_early; /* as in struct volume_step */
-	bool instant;	  /* it is part of the rollout's current attempt at an instant */
+	bool ended_early;      /* as in struct volume_step */
+	bool instant;	       /* it is part of the rollout's current attempt at an instant */
 	enum pass_stage stage; /* that the source has reported */
 	uint64_t pause_usec;
-	int64_t number;	  /* identifies the attempt to the source */
+	int64_t number; /* identifies the attempt to the source */
 	int attempts;
 	struct ticket *ticket;
 	struct volume_step *failed; /* the source's answer in PASS_FAILING */

@@ -234,6 +234,9 @@ static pid_t scribbler_start(enum kind kind, long seed, long pause_usec, _Atomic
 		return pid;
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	/* A pass may open and close a FIFO that has just replaced a file. */
+	if (signal(SIGPIPE, SIG_IGN) == SIG_ERR)
+		_exit(EXIT_FAILURE);
 	srand48(seed * KINDS + kind);
 	s.direct = open(s.name, O_RDWR | O_DIRECT);
 	s.mapped = mmap(nullptr, PAGES * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, s.fd, 0);

@@ -103,9 +103,9 @@ struct volume_copy {
 	int64_t links;	  /* those of the files that are further names of an inode */
 	int64_t read_ms;  /* time to read the files that have changed in the last minute */
 	enum tracking tracking; /* known if it is measured */
-	char *error;	  /* why it cannot be measured or moved, or NULL */
-	bool absent;	  /* only its state is left; the engine has no such volume */
-	char *service;	  /* for the data in an image's VOLUME: its service, and its path there */
+	char *error;		/* why it cannot be measured or moved, or NULL */
+	bool absent;		/* only its state is left; the engine has no such volume */
+	char *service; /* for the data in an image's VOLUME: its service, and its path there */
 	char *target;
 };
 /* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
@@ -223,8 +223,8 @@ struct volume_send {
 	bool native;
 	bool local; /* the target is on the same machine */
 	struct ticket ticket;
-	int64_t rate; /* bytes per second; 0: unlimited */
-	bool tracked; /* it reads only the changed blocks if it can */
+	int64_t rate;		 /* bytes per second; 0: unlimited */
+	bool tracked;		 /* it reads only the changed blocks if it can */
 	int64_t bytes;		 /* disk space of the volume */
 	struct instant *instant; /* NULL: it freezes nothing itself */
 };
@@ -253,8 +253,8 @@ struct volume_step {
 	int64_t read_ms; /* measure: this field and the next two are those of struct volume_copy */
 	bool reflink;
 	bool in_memory;
-	bool full;	  /* send, receive: the pass has failed for lack of disk space */
-	bool ended_early; /* send, receive: the pass has left its work to the next one */
+	bool full;		/* send, receive: the pass has failed for lack of disk space */
+	bool ended_early;	/* send, receive: the pass has left its work to the next one */
 	enum tracking tracking; /* measure, and a tracked send */
 	enum pass_stage stage;	/* send with an instant; this field and the next */
 	int64_t pause_ms;

@@ -7,7 +7,7 @@
 #define STOP_USEC 2000000U /* to stop and start the instances */
 #define FREEZE_FIXED_USEC 300000U
 #define INSTANT_USEC 50000U /* the freeze of tracked volumes */
-#define FILE_USEC 30U /* for three walks of the tree */
+#define FILE_USEC 30U	    /* for three walks of the tree */
 #define READ_BYTES_PER_USEC 1000U
 #define ADOPT_READS 3U /* one for the copy, and two for the comparison */
 /* The round trips of a final pass, and those of the rollout's commands during a pause.
