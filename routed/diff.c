@@ -494,14 +494,18 @@ static bool is_lost(const struct table_backend *backend, const char *instance)
 static void close_servers(const struct table *table, const struct map *names,
 			  const struct actual *actual, struct diff *diff)
 {
+	_cleanup_(map_clear_borrowed) struct map closing = MAP_INIT;
+	size_t n_closing = 0;
+
 	for (size_t i = 0; i < actual->n_servers; i++) {
 		const struct actual_server *server = &actual->servers[i];
 		const struct table_backend *backend = map_get(names, server->backend);
 
 		if (backend && is_wanted(backend, server))
 			continue;
-		if (!is_hold(server) || is_used(server))
-			strv_push_unique(&diff->closing, xstrdup(server->backend));
+		if ((!is_hold(server) || is_used(server)) &&
+		    !map_put(&closing, server->backend, diff))
+			strv_add(&diff->closing, &n_closing, xstrdup(server->backend));
 		if (!backend && serves_held(table, actual, server))
 			continue;
 		if (is_hold(server)) {
