@@ -260,7 +260,7 @@ static int try_canary(struct tracker *t)
 	_cleanup_(spans_clear) struct spans written = {}, changed = {};
 	struct layout inode = { .items = &(struct address){ .size = 1 }, .count = 1 };
 	uint64_t counted = 0;
-	struct stat st;
+	struct stat st = {};
 	int r = fd < 0 ? -errno : place_bytes(fd, block, sizeof(block), 0);
 
 	if (r == 0)

@@ -27,6 +27,7 @@ tracker_start() {
 	tracker_job=$started
 	within 30 grep -q '"stage":"ready"' "$work/tracker.out" || bail "the tracker does not start: $(cat "$work/tracker.out")"
 	tracker_pid=$(pgrep -P "$(pgrep -n -P "$helper_pid")")
+	# shellcheck disable=SC2034 # for the caller
 	instances=$(readlink "/proc/$tracker_pid"/fd/* | sed -n "s,^.*\(/instances/[^/]*\)/trace_pipe$,$tracefs\1,p")
 }
 

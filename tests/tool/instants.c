@@ -108,7 +108,7 @@ static void compare(const struct map *truth, const char *to)
 		}
 		for (size_t at = 0; at < wanted->size; at += PAGE)
 			if (memcmp(got->bytes + at, wanted->bytes + at,
-				   MIN2((size_t)PAGE, wanted->size - at)) &&
+				   MIN2((size_t)PAGE, wanted->size - at)) != 0 &&
 			    !may_differ(i->key, at))
 				wrong(i->key, "a block");
 	}
