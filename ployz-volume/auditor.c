@@ -30,7 +30,7 @@ static int on_block(const struct block *block, void *userdata)
 	struct auditor *a = userdata;
 
 	a->subjects[0].hashes[block->index - a->first] = block->hash;
-	for (size_t i = 1; i < a->count; i++)
+	for (size_t i = 1; i < MIN2(a->count, ARRAY_SIZE(a->subjects)); i++)
 		a->subjects[i].hashes[block->index - a->first] =
 			hash_block(block->bytes, block->size, a->subjects[i].sums.seed);
 	return 0;
@@ -89,7 +89,7 @@ static int audit_part(struct auditor *a, const char *path, int fd)
 					  .end = st.st_size,
 					  .fn = on_block,
 					  .userdata = a },
-			&part, a->work->pace);
+			&part, a->work->throttle);
 	r = r == -EIO ? 0 : r;
 	for (struct subject *s = a->subjects; r == 0 && s < a->subjects + a->count; s++) {
 		snprintf(s->state.path, sizeof(s->state.path), "%s", path);

@@ -211,7 +211,7 @@ static int64_t unpack(struct reception *rx, const struct frame *frame, const cha
  * sync reports the errors. */
 static void write_behind(struct reception *rx, int64_t end)
 {
-	if (!rx->sums.pace || end - rx->written_back < WRITE_BEHIND_BYTES)
+	if (!rx->sums.throttle || end - rx->written_back < WRITE_BEHIND_BYTES)
 		return;
 	if (rx->written_back)
 		sync_file_range(rx->fd, 0, rx->written_back, SYNC_FILE_RANGE_WAIT_BEFORE);
@@ -353,7 +353,7 @@ static int greet(struct reception *rx)
 		return stream_result(rx, -EPROTO);
 	rx->instant = frame.kind == FRAME_INSTANT;
 	rx->final = frame.kind == FRAME_FINAL || rx->instant;
-	rx->sums.pace = frame.kind == FRAME_FINAL ? NULL : work->pace;
+	rx->sums.throttle = frame.kind == FRAME_FINAL ? NULL : work->throttle;
 	rx->continued = frame.kind == FRAME_CONTINUE;
 	rx->sums.uncached = work->job->standby != NULL;
 	return sums_use_seed(&rx->sums, frame.number);

@@ -237,7 +237,7 @@ static bool sends_whole_volume(const struct sending *s)
  * determine the pause, and have little data. */
 static bool compresses(const struct sending *s)
 {
-	return s->packer && (!sends_whole_volume(s) || pace_yields(s->work->pace));
+	return s->packer && (!sends_whole_volume(s) || throttle_yields(s->work->throttle));
 }
 
 static int flush_run(struct sending *s)
@@ -345,15 +345,15 @@ static int end_file(struct sending *s, const char *path, const struct delta *del
 }
 
 /* A first pass may have the changes of an hour. The later ones must catch up with the writers. */
-static struct pace *pace_for(const struct sending *s, bool is_whole)
+static struct throttle *throttle_for(const struct sending *s, bool is_whole)
 {
 	const struct volume_job *job = s->work->job;
-	struct pace *pace = s->work->pace;
+	struct throttle *throttle = s->work->throttle;
 
-	if (!pace || job->final || (!is_whole && job->pass > 1))
+	if (!throttle || job->final || (!is_whole && job->pass > 1))
 		return NULL;
-	pace->reads_changes = !is_whole;
-	return pace;
+	throttle->reads_changes = !is_whole;
+	return throttle;
 }
 
 static int send_contents(struct sending *s, const struct change *change, int fd, bool known,
@@ -379,7 +379,7 @@ static int send_contents(struct sending *s, const struct change *change, int fd,
 	r = r ?: plan_patch(s, delta, &summary, &lacking) ?: begin_file(s, delta, &summary, known);
 	spans_unite(&delta->blocks, &lacking);
 	if (r == 0 && job->tracked)
-		r = delta_read(delta, fd, &extent, pace_for(s, !known || !delta->trusted));
+		r = delta_read(delta, fd, &extent, throttle_for(s, !known || !delta->trusted));
 	else if (r == 0)
 		r = extent_read(&extent);
 	return r < 0 ? r : end_file(s, change->path, delta, &summary);

@@ -78,8 +78,8 @@ int extent_open_at(int parent, const char *name, int flags, struct stat *ret_st)
 
 /* --- reading.c */
 
-/* Like extent_read(), for these blocks of the file. `pace` may be NULL. */
-int reading_run(const struct extent *extent, const struct spans *blocks, struct pace *pace);
+/* Like extent_read(), for these blocks of the file. `throttle` may be NULL. */
+int reading_run(const struct extent *extent, const struct spans *blocks, struct throttle *throttle);
 
 /* --- sums.c; its int functions return 0 or a negative errno */
 
@@ -107,9 +107,9 @@ struct sums {
 	int64_t end; /* where the next list is written */
 	XXH3_state_t *state;
 	/* The caller sets the remaining fields. */
-	bool uncached;	   /* as in struct extent */
-	struct pace *pace; /* for reading a file; may be NULL */
-	bool distrusted;   /* a file is read whatever its ctime */
+	bool uncached;		   /* as in struct extent */
+	struct throttle *throttle; /* for reading a file; may be NULL */
+	bool distrusted;	   /* a file is read whatever its ctime */
 };
 #define SUMS_INIT { .fd = -1 }
 /* Opens the store of a listing, or a temporary one if `listing` is NULL. A new one gets a random

@@ -101,14 +101,15 @@ int delta_find(int *tracker, int fd, const struct layout *before, struct delta *
 	return r;
 }
 
-int delta_read(const struct delta *delta, int fd, const struct extent *how, struct pace *pace)
+int delta_read(const struct delta *delta, int fd, const struct extent *how,
+	       struct throttle *throttle)
 {
 	struct extent extent = *how;
 
 	extent.fd = fd;
 	extent.end = delta->st.st_size;
 	extent.layout = delta->layout.mark_usec ? &delta->layout : nullptr;
-	return reading_run(&extent, &delta->blocks, pace);
+	return reading_run(&extent, &delta->blocks, throttle);
 }
 
 void delta_append(struct delta *delta, struct delta *later)

@@ -1,4 +1,5 @@
 /* Receives a job, starts and supervises the process that does it, and reports to agentd. */
+#include <assert.h>
 #include <fcntl.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
@@ -306,13 +307,14 @@ static int dispatch(struct job *job, struct failure *failure)
 {
 	const struct volume_job *order = job->work.job;
 
-	if (order && order->kind == JOB_SIGNAL)
+	assert(order);
+	if (order->kind == JOB_SIGNAL)
 		return signal_run(order, failure);
-	if (order && order->kind == JOB_SOCKETS)
+	if (order->kind == JOB_SOCKETS)
 		return process_list_sockets(order, job->work.stream, failure);
-	if (order && order->kind == JOB_VIEW)
+	if (order->kind == JOB_VIEW)
 		return process_view(order, &job->changed, failure);
-	if (order && order->kind == JOB_OWNERS)
+	if (order->kind == JOB_OWNERS)
 		return set_owners(&job->work, failure);
 	return supervise(job, failure);
 }

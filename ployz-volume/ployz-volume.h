@@ -101,7 +101,7 @@ struct work {
 	int state;	/* the state directory */
 	struct report *report;
 	const struct device *device; /* NULL unless the job has to do with the tracker */
-	struct pace *pace;	     /* NULL: its readings are not slowed down */
+	struct throttle *throttle;   /* NULL: its readings are not slowed down */
 };
 /* Does the job. The caller must be process 1 of a pid namespace, and is confined afterwards. */
 int work_run(struct work *work, struct failure *failure);

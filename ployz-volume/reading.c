@@ -16,7 +16,7 @@ static constexpr uint64_t GROUP_BYTES = 2 << 20;
 
 struct batch {
 	const struct extent *extent;
-	struct pace *pace;
+	struct throttle *throttle;
 	struct stat st;
 	struct span runs[BATCH_RUNS]; /* bytes */
 	size_t count;
@@ -61,11 +61,11 @@ static void look_ahead(const struct batch *batch, struct cold_pages *noted)
 
 static void find_cold_runs(const struct batch *batch, struct spans *cold)
 {
-	if (batch->pace)
-		look_ahead(batch, &batch->pace->noted);
+	if (batch->throttle)
+		look_ahead(batch, &batch->throttle->noted);
 	for (const struct span *run = batch->runs; run < batch->runs + batch->count; run++)
-		if (batch->pace)
-			spans_copy(cold, &batch->pace->noted.pages, *run, run->start);
+		if (batch->throttle)
+			spans_copy(cold, &batch->throttle->noted.pages, *run, run->start);
 		else
 			find_cold(batch->extent->fd, *run, cold);
 }
@@ -99,14 +99,14 @@ static int read_batch(struct batch *batch)
 		run.end = (int64_t)batch->runs[i].end;
 		r = extent_read_data(&run);
 	}
-	if (batch->pace) {
+	if (batch->throttle) {
 		spans_clear(&cold);
-		spans_copy(&cold, &batch->pace->noted.pages, (struct span){ 0, (uint64_t)run.end },
-			   0);
+		spans_copy(&cold, &batch->throttle->noted.pages,
+			   (struct span){ 0, (uint64_t)run.end }, 0);
 	}
 	advise(run.fd, &cold, POSIX_FADV_DONTNEED);
-	if (batch->pace && cold_bytes)
-		pace_keep(batch->pace, cold_bytes, boot_now_usec() - begun_usec);
+	if (batch->throttle && cold_bytes)
+		throttle_keep(batch->throttle, cold_bytes, boot_now_usec() - begun_usec);
 	batch->count = batch->bytes = 0;
 	return r;
 }
@@ -125,9 +125,9 @@ static int add_data(struct batch *batch, uint64_t start, uint64_t end)
 	return r;
 }
 
-int reading_run(const struct extent *extent, const struct spans *blocks, struct pace *pace)
+int reading_run(const struct extent *extent, const struct spans *blocks, struct throttle *throttle)
 {
-	struct batch batch = { .extent = extent, .pace = pace };
+	struct batch batch = { .extent = extent, .throttle = throttle };
 	int r = fstat(extent->fd, &batch.st) < 0 ? -errno : 0;
 
 	posix_fadvise(extent->fd, 0, 0, POSIX_FADV_RANDOM);

@@ -37,8 +37,8 @@ int source_find_delta(struct source *source, int fd, struct seen unchanged, bool
 {
 	_cleanup_(layout_clear) struct layout before = {};
 	_cleanup_(spans_clear) struct spans suspects = {};
-	struct summary summary;
-	struct stat st;
+	struct summary summary = {};
+	struct stat st = {};
 	int r = fstat(fd, &st) < 0 ? -errno
 				   : sums_get(&source->sums, st.st_dev, st.st_ino, &summary);
 

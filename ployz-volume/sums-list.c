@@ -225,10 +225,11 @@ int sums_refresh(struct sums *sums, const char *path, const struct stat *st, str
 				  .fn = sums_add_block,
 				  .userdata = &writer,
 				  .uncached = sums->uncached };
-	r = sums->pace ? reading_run(&extent,
-				     &(struct spans){
-					     &(struct span){ 0, block_count(opened.st_size) }, 1 },
-				     sums->pace)
-		       : extent_read(&extent);
+	r = sums->throttle
+		    ? reading_run(&extent,
+				  &(struct spans){ &(struct span){ 0, block_count(opened.st_size) },
+						   1 },
+				  sums->throttle)
+		    : extent_read(&extent);
 	return r < 0 ? r : sums_finish(&writer, &opened, ret);
 }

@@ -1,6 +1,6 @@
-/* The tracker: a lasting job that follows the completed writes of one disk, and tells the other
- * jobs which addresses were written. It sees no data. If it may have missed a write, it forgets
- * all, and the files are read in full. */
+/* The tracker: a lasting job that follows the completed writes of one disk, and reports to the
+ * other jobs which addresses were written. It sees no data. If it may have missed a write, it
+ * forgets all, and the files are read in full. */
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/file.h>
@@ -93,7 +93,7 @@ static int drain(struct tracker *t)
 static int catch_up(struct tracker *t)
 {
 	const uint64_t begun_usec = boot_now_usec();
-	struct counts first, last;
+	struct counts first = {}, last = {};
 	int r = device_count(t->device, &first) ?: drain(t) ?: device_count(t->device, &last);
 
 	while (r == 0 && t->traced_sectors < first.changed_sectors &&
@@ -230,7 +230,7 @@ static int enable_events(struct tracker *t)
 	_cleanup_free_ char *files = filter_of(t->device->file_system, "");
 	const char *completed =
 		t->device->has_queue ? "block/block_rq_complete" : "block/block_bio_complete";
-	struct counts counts;
+	struct counts counts = {};
 	int r = trace_open(&t->writes, tracefs) ?: trace_open(&t->inodes, tracefs);
 
 	if (r == 0)

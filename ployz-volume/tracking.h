@@ -109,16 +109,17 @@ int delta_find(int *tracker, int fd, const struct layout *before, struct delta *
 /* Adds the inodes that have changed since *mark_usec. Returns false if they are not known. If
  * *mark_usec is 0, it is set, and the tracker begins to follow them. */
 bool delta_inodes(int *tracker, uint64_t *mark_usec, struct spans *inodes);
-/* Reads the blocks with the seed and the function of `how`. `pace` may be nullptr. */
-int delta_read(const struct delta *delta, int fd, const struct extent *how, struct pace *pace);
+/* Reads the blocks with the seed and the function of `how`. `throttle` may be nullptr. */
+int delta_read(const struct delta *delta, int fd, const struct extent *how,
+	       struct throttle *throttle);
 /* Adds a later delta of the same file, and takes its layout. */
 void delta_append(struct delta *delta, struct delta *later);
 void delta_clear(struct delta *delta);
 
-/* --- pace.c */
+/* --- throttle.c */
 
 /* Slows a long reading down while a service uses the disk. */
-struct pace {
+struct throttle {
 	const struct device *device;
 	uint64_t *waited_usec;
 	uint64_t probed_usec, yields_until_usec, due_usec;
@@ -133,10 +134,10 @@ struct pace {
 		struct spans pages;
 	} noted;
 };
-/* `pace` may be nullptr. */
-bool pace_yields(const struct pace *pace);
+/* `throttle` may be nullptr. */
+bool throttle_yields(const struct throttle *throttle);
 /* Is called after each read that has waited for the disk. */
-void pace_keep(struct pace *pace, uint64_t bytes, uint64_t usec);
+void throttle_keep(struct throttle *throttle, uint64_t bytes, uint64_t usec);
 
 /* --- audit.c; its int functions return 0 or a negative errno */
 

@@ -109,7 +109,7 @@ static int read_again(const struct work *work, struct sums *sums, struct failure
 	if (r < 0)
 		return fail_errno(failure, -r, "keep the sums of the volume");
 	sums->distrusted = true;
-	sums->pace = work->pace;
+	sums->throttle = work->throttle;
 	r = digest_tree(work, &TREE_AT(SANDBOX_VOLUME), sums, failure)
 		    ?: survey_tree(&TREE_AT(SANDBOX_VOLUME), NULL, &after, failure);
 	memcpy(work->report->digest, after.digest, sizeof(after.digest));

@@ -270,7 +270,7 @@ int work_run(struct work *work, struct failure *failure)
 		.rsync = needs & RSYNC ? work->config->rsync : NULL,
 	};
 	static struct device device;
-	static struct pace pace = { .device = &device };
+	static struct throttle throttle = { .device = &device };
 
 	if (lacks)
 		return failure_set(failure, FAILURE_INVALID, NULL, "cannot run job %s: it needs %s",
@@ -294,8 +294,8 @@ int work_run(struct work *work, struct failure *failure)
 	if ((needs & DEVICE) || ((needs & PATH) && job->tracked)) {
 		work->report->tracking = device_open(&device, job->path, work->state);
 		work->device = &device;
-		pace.waited_usec = &work->report->waited_usec;
-		work->pace = device.counters < 0 ? NULL : &pace;
+		throttle.waited_usec = &work->report->waited_usec;
+		work->throttle = device.counters < 0 ? NULL : &throttle;
 	}
 	return sandbox_enter(&sandbox, failure) ?: kinds[job->kind].run(work, failure);
 }

@@ -135,7 +135,7 @@ static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
 	request.ns = (char *)item->ns;
 	request.volume = (char *)item->volume;
 	request.generation = item->generation;
-	for (bool has_told = false;;) {
+	for (bool has_reported = false;;) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
 		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, item->machine, &request,
 				      CHANGE_USEC, &step, failure);
@@ -145,10 +145,10 @@ static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
 		if (step->state == VOLUME_STEP_FAILED)
 			return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
 					   step->reason ? step->reason : "no reason given");
-		if (step->reason && !has_told)
+		if (step->reason && !has_reported)
 			terminal_line(stderr, "waiting for a copy of volume %s/%s: %s", item->ns,
 				      item->volume, step->reason);
-		has_told |= step->reason != NULL;
+		has_reported |= step->reason != NULL;
 		if (await_pause(ctl, REMOVE_POLL_USEC))
 			return -EINTR;
 	}
