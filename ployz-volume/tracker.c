@@ -93,11 +93,15 @@ static int drain(struct tracker *t)
 static int catch_up(struct tracker *t)
 {
 	const uint64_t begun_usec = boot_now_usec();
+	uint64_t idle_usec = 0; /* when the counted writes were known to have completed */
 	struct counts first = {}, last = {};
 	int r = device_count(t->device, &first) ?: drain(t) ?: device_count(t->device, &last);
 
 	while (r == 0 && t->traced_sectors < first.changed_sectors &&
-	       t->now_usec - begun_usec < (last.in_flight ? IN_FLIGHT_USEC : COUNTED_USEC)) {
+	       t->now_usec - begun_usec < IN_FLIGHT_USEC &&
+	       (!idle_usec || t->now_usec < idle_usec + COUNTED_USEC)) {
+		if (!last.in_flight && !idle_usec)
+			idle_usec = boot_now_usec();
 		usleep(RECOUNT_USEC);
 		r = drain(t) ?: device_count(t->device, &last);
 	}
