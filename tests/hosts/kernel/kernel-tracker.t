@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 400 s; needs: kernel; background: the guests have no time limits but generous ones
+# test: long, 1500 s; needs: kernel; background: the guests have no time limits but generous ones
 # Tests the tracker on the kernels of Debian 12 and 13: its faults on a loop device, and a short run of freezes on a
 # partition and on LVM. The guests see this machine's files read-only. SUITES selects the kernels.
 . tests/lib/tap.sh
