@@ -63,10 +63,12 @@ static void scramble(struct scribbler *s)
 		s->data[i] = lrand48();
 }
 
+/* Some calls empty the file first, so that a long run does not fill the disk. */
 static void append(const struct scribbler *s, const char *path, int flags)
 {
+	const int empties = pick(4) ? 0 : O_TRUNC;
 	_cleanup_close_ int fd =
-		open(path, O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | flags, 0600);
+		open(path, O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | empties | flags, 0600);
 
 	try(write(fd, s->data, (size_t)pick(PAGE)));
 }
