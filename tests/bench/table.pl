@@ -90,8 +90,9 @@ migrate | the pause while a PostgreSQL of {mb} MB moves | {pause_ms} ms | stop, 
 branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
 branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
 freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
-standby | what a standby's machine writes to refresh a PostgreSQL of 2 GB | {written_mb} MB | the blocks that have changed: {changed_mb} MB | written_mb / changed_mb
-standby | the time for which `protect` freezes that PostgreSQL, on a slow disk | {frozen_pct:2} % | from 0.2 to 0.4 % | frozen_pct / 0.4 | at most 1
+standby | the median pause while the standby of a PostgreSQL of 10 GB is refreshed | {pause_ms} ms | at most 50 ms | pause_ms / 50 | at most 1
+standby | the longest of these pauses, and of a snapshot and a branch | {worst_pause_ms} ms | at most 200 ms | worst_pause_ms / 200 | at most 1
+standby | the pause while that database moves | | its restart | move_ratio | at most 1.5
 offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
 offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
 gateway | requests a second through the gateway | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
@@ -132,9 +133,11 @@ start | the start of an empty `ployzctl dev` | {ms} ms | at most 3,000 ms | ms /
 = Data
 migrate | the rate of the first pass of a move | | a TCP stream over the same mesh | copy_of_tcp | at least 0.8
 migrate | transactions that a move loses | {lost} | none may be lost
-standby | what a standby's machine reads for a refresh | | the release dfb963e9 | read_of_release | at most 0.1
-standby | the time of a refresh of 100,000 unchanged files | | the release dfb963e9 | files_of_release | at most 0.2
-standby | freezes that fail on a slow disk | {failed_freezes} | none may fail
+standby | the transactions of a PostgreSQL at full load, with a refresh every 30 s | | without refreshes | rate | at least 0.9
+standby | its 99th percentile during a full reading | | the usual one | p99_ratio | at most 3
+standby | what its machine reads for a refresh | | the blocks that have changed | read_of_changed | at most 3
+standby | the pause of a refresh beside 100,000 files | {files_pause_ms} ms | at most 200 ms | files_pause_ms / 200 | at most 1
+standby | wrong blocks in its standbys | {wrong_blocks} | none may be wrong
 offsite | the bytes that a backup adds | | the bytes that have changed | bytes_ratio | at most 2
 
 = Traffic
