@@ -19,8 +19,9 @@ static natsStatus sign_nonce(_unused_ char **ret_error, unsigned char **ret, int
 	*ret = xmalloc(crypto_sign_BYTES);
 	*ret_size = crypto_sign_BYTES;
 	sodium_hex2bin(*ret, crypto_sign_BYTES, signature, strlen(signature), NULL, NULL, NULL);
-	/* nats.c takes a signature that begins with a zero byte for an empty one. */
-	if (**ret)
+	/* nats.c takes a signature that begins with a zero byte for an empty one. A server that
+	 * sends no nonce checks no signature, and another attempt would give the same one. */
+	if (**ret || !nonce)
 		return NATS_OK;
 	free(steal(*ret));
 	return BUS_LOGIN_AGAIN;

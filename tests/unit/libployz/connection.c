@@ -12,6 +12,7 @@
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/crypto/signature.h"
 #include "tests/unit/fuzz/fake/log.h"
 #include "tests/lib/blocks.h"
 #include "tests/lib/greet.h"
@@ -702,6 +703,28 @@ static void test_open(void)
 	ok(bus && r == 0 && !message && bus_loop(bus) == loop, "with a server it is opened");
 }
 
+static bool signs_with_leading_zero(const char *key)
+{
+	_cleanup_free_ char *signature = signature_make(key, "");
+
+	return str_starts(signature, "00");
+}
+
+static void test_key_without_nonce(void)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(bus_freep) struct bus *other = NULL;
+	char key[SIGNATURE_KEY_LENGTH + 1];
+	const struct bus_options options = { .url = url, .name = "test", .key = key };
+	unsigned number = 0;
+
+	do
+		snprintf(key, sizeof(key), "%064x", number++);
+	while (!signs_with_leading_zero(key));
+	is_int(bus_open(loop, &options, &other, &failure), 0,
+	       "a server without users accepts a key whose signature begins with a zero byte");
+}
+
 /* The calls to nats.c, and the handling of its errors. */
 static void test_native(void)
 {
@@ -879,6 +902,7 @@ int main(void)
 		return 1;
 	}
 	test_native();
+	test_key_without_nonce();
 	test_messages();
 	test_many();
 	test_resend();
