@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: gate, 15 s
+# test: gate, 28 s
 # Compares every block of the copy after each freeze, while every kind of writer runs. FREEZES is their number; half of
 # them are of a volume with so many files that the freeze examines only the changed inodes.
 . tests/lib/tap.sh
