@@ -58,6 +58,9 @@ static const struct config_row rows[] = {
 	{ "image-budget", CONFIG_STRING, offsetof(struct agentd_config, image_budget), "10%",
 	  "AMOUNT", "disk space for old images: a percentage, a size, or off to delete none", 0,
 	  0 },
+	{ "history-budget", CONFIG_STRING, offsetof(struct agentd_config, history_budget), "10%",
+	  "AMOUNT", "disk space for the earlier states of standbys: a percentage, a size, or off",
+	  0, 0 },
 	CONFIG_END,
 };
 
@@ -76,21 +79,29 @@ static bool is_link_name(const char *key, const char *name)
 	return false;
 }
 
+static bool is_budget(const char *key, const char *text)
+{
+	struct image_budget budget = { .off = false };
+
+	if (image_budget_parse(text, &budget) == 0)
+		return true;
+	log_error(
+		"cannot use %s '%s': it is no amount; write a percentage such as 10%%, a size such "
+		"as 5G, or off",
+		key, text);
+	return false;
+}
+
 static int check_values(const void *values)
 {
 	const struct agentd_config *config = values;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct image_budget budget = { .off = false };
 
 	if (config->restore_filter)
 		return 0;
-	if (image_budget_parse(config->image_budget, &budget) < 0) {
-		log_error(
-			"cannot use image-budget '%s': it is no amount; write a percentage such as "
-			"10%%, a size such as 5G, or off",
-			config->image_budget);
+	if (!is_budget("image-budget", config->image_budget) ||
+	    !is_budget("history-budget", config->history_budget))
 		return -EINVAL;
-	}
 	if (!is_link_name("bridge", config->bridge) ||
 	    !is_link_name("wireguard-device", agentd_mesh(config)))
 		return -EINVAL;
@@ -269,6 +280,7 @@ static void on_copies_changed(void *userdata)
 			control_allow_restarts(control);
 	}
 	client_wake_all(agentd);
+	timelines_wake(agentd);
 	deferred_schedule(agentd->changed);
 }
 

@@ -56,13 +56,13 @@ struct agentd_config {
 	/* ports that the firewall closes to strangers on purpose */
 	char **restricted_port;
 	int64_t wireguard_port;
-	bool temporary_filter; /* remove the packet filter when agentd exits */
-	bool restore_filter;   /* only load the saved packet filter, then exit */
-	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
-	char *volume_socket;   /* socket of ployz-volume */
-	char *btrfs_pool;      /* directory for volumes with that driver, or NULL */
-	uint64_t audit_interval; /* µs between the audits of a standby */
-	char *image_budget;    /* see image_budget_parse() */
+	bool temporary_filter;		     /* remove the packet filter when agentd exits */
+	bool restore_filter;		     /* only load the saved packet filter, then exit */
+	char *secrets;			     /* directory for decrypted secrets, on a tmpfs */
+	char *volume_socket;		     /* socket of ployz-volume */
+	char *btrfs_pool;		     /* directory for volumes with that driver, or NULL */
+	uint64_t audit_interval;	     /* µs between the audits of a standby */
+	char *image_budget, *history_budget; /* see image_budget_parse() */
 };
 
 /* Returns the name of the mesh device, or NULL if there is no mesh. */

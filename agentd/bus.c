@@ -670,6 +670,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_COPY_IMPORT] = { archives_import, .needs = NEEDS_NOTHING },
 	[SUBJECT_COPY_REMOVE] = { execute_copy_remove, .needs = NEEDS_NOTHING },
 	[SUBJECT_COPY_ACCEPT] = { guard_accept, .needs = NEEDS_NOTHING },
+	[SUBJECT_COPY_RENEW] = { stamps_renew, .needs = NEEDS_NOTHING },
 };
 
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)
@@ -722,6 +723,7 @@ ENDPOINT(on_copy_export, SUBJECT_COPY_EXPORT)
 ENDPOINT(on_copy_import, SUBJECT_COPY_IMPORT)
 ENDPOINT(on_copy_remove, SUBJECT_COPY_REMOVE)
 ENDPOINT(on_copy_accept, SUBJECT_COPY_ACCEPT)
+ENDPOINT(on_copy_renew, SUBJECT_COPY_RENEW)
 
 /* Without the store, the adoption may be far off. A plan still waits for it. */
 static void on_list(struct bus_call *call, void *object, void *userdata)
@@ -819,6 +821,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_COPY_IMPORT, on_copy_import },
 		{ SUBJECT_COPY_REMOVE, on_copy_remove },
 		{ SUBJECT_COPY_ACCEPT, on_copy_accept },
+		{ SUBJECT_COPY_RENEW, on_copy_renew },
 		{ SUBJECT_AGENT_EXEC, process_serve },
 		{ SUBJECT_AGENT_SPAWN, process_serve },
 		{ SUBJECT_AGENT_JOB, process_serve_job },

@@ -110,6 +110,7 @@ static void check(struct problem_list *list, void *userdata)
 	image_data_check(agentd, list);
 	freezer_check(agentd->freezer, list);
 	trackers_check(agentd, list);
+	timelines_check(agentd, list);
 	image_watch_check(agentd, list);
 	/* All daemons share the file, so one report for the machine is enough. */
 	config_keys_report(list, agentd->daemon->config->config);

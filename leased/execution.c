@@ -275,7 +275,8 @@ static const struct rollout_ops ops = {
 
 static void finish(struct execution *execution)
 {
-	ended_add(execution);
+	if (!request_is_routine(execution->rollout->request))
+		ended_add(execution);
 	if (execution->done)
 		execution->done(execution);
 	execution_free(execution);

@@ -168,6 +168,11 @@ static void send(void *userdata)
 		    CAS_STORE_USEC, on_last, writer, &writer->request);
 }
 
+static int level_of(const struct rollout *r)
+{
+	return request_is_routine(r->request) ? LOG_DEBUG : LOG_INFO;
+}
+
 static void log_phase(const struct rollout *r)
 {
 	const struct phase_change *change = &r->record->phases[r->record->n_phases - 1];
@@ -178,8 +183,9 @@ static void log_phase(const struct rollout *r)
 	bool failed = r->record->phase == DEPLOY_FAILED || r->record->phase == DEPLOY_REFUSED;
 	const char *who = failed ? r->record->operator_ : NULL;
 
-	log_write(LOG_INFO, &about, "deploy %s of namespace %s%s%s: %s%s%s", r->request->deploy,
-		  r->ns, who ? " by " : "", who ? who : "", deploy_phase_names[r->record->phase],
+	log_write(failed && !r->yielded ? LOG_INFO : level_of(r), &about,
+		  "deploy %s of namespace %s%s%s: %s%s%s", r->request->deploy, r->ns,
+		  who ? " by " : "", who ? who : "", deploy_phase_names[r->record->phase],
 		  change->note ? ": " : "", change->note ? change->note : "");
 }
 
@@ -202,6 +208,12 @@ void record_write(struct execution *execution, bool final)
 	}
 	if (final)
 		make_room(writer);
+	/* The records of routine refreshes would push all others out of the store. */
+	if (request_is_routine(execution->rollout->request)) {
+		if (final)
+			settle(writer);
+		return;
+	}
 	writer->dirty = true;
 	if (!writer->request && !timer_is_armed(writer->retry_timer))
 		send(writer);
@@ -229,7 +241,8 @@ void progress_send(struct execution *execution, struct progress *progress)
 					 .epoch = (uint64_t)r->record->epoch };
 
 	if (progress->kind == PROGRESS_NOTE)
-		log_write(LOG_INFO, &about, "deploy %s: %s", r->request->deploy, progress->message);
+		log_write(level_of(r), &about, "deploy %s: %s", r->request->deploy,
+			  progress->message);
 	progress->at = now;
 	progress->ns = (char *)r->ns;
 	progress->phase = r->record->phase;

@@ -310,21 +310,13 @@ static int receive_link(struct reception *rx)
 static int receive_entries(struct reception *rx, struct frame *ret_last, struct failure *failure)
 {
 	_cleanup_(fclosep) FILE *entries = frame_open_spool(rx->work->state);
-	struct frame frame = { 0 };
 	int r = entries ? 0 : -errno;
 
 	while (r == 0 && (r = next_frame(rx, ret_last)) == 0 && ret_last->kind == FRAME_ENTRY) {
 		frame_write(entries, *ret_last, rx->data);
 		r = metadata_create(rx->data, ret_last->size, failure);
 	}
-	if (r < 0)
-		return r;
-	frame_write(entries, (struct frame){ .kind = FRAME_END }, NULL);
-	r = spool_rewind(entries);
-	while (r == 0 && (r = frame_read(entries, &frame, rx->data)) == 0 &&
-	       frame.kind != FRAME_END)
-		r = metadata_set(rx->data, frame.size, &rx->sums, failure);
-	return r;
+	return r ?: metadata_set_all(entries, &rx->sums, failure);
 }
 
 /* --- the pass */

@@ -186,7 +186,7 @@ static int prepare(struct capturing *c)
 
 	if (!work->device->lazy_times)
 		delta_inodes(&c->source->tracker, &c->watched_usec, &ignored);
-	r = image_scan(&c->capture->base, work->state, &failure);
+	r = image_scan(&c->capture->base, SANDBOX_VOLUME, work->state, &failure);
 	if (r == 0)
 		r = source_list(c->source, &c->capture->base, &changes, &failure);
 	if (r < 0 || !changes.follows)

@@ -21,8 +21,8 @@ struct image {
 	time_t begun_s;
 	uint64_t begun_usec;
 };
-/* Scans SANDBOX_VOLUME, which is the working directory afterwards, into a file in `state`. */
-int image_scan(struct image *image, int state, struct failure *failure);
+/* Scans `top`, which is the working directory afterwards, into a file in `state`. */
+int image_scan(struct image *image, const char *top, int state, struct failure *failure);
 /* `old` is the base's entry for that file at that path: `entry` itself if that is unchanged, and
  * nullptr if there is none. */
 typedef int (*image_file_fn)(const struct image_entry *entry, const struct image_entry *old,
@@ -37,6 +37,9 @@ struct image_cursor {
 };
 /* Returns the next entry (borrowed) in the order of a scan, or nullptr. */
 const struct image_entry *image_next(struct image_cursor *cursor);
+/* Returns the first name (borrowed) of the entry's inode. It must see every entry, in their order.
+ */
+const char *image_first_name(struct inodes **linked, const struct image_entry *entry);
 /* A tree_fn; `image` is the struct image. */
 int image_walk(const void *image, scan_fn visit, void *userdata, struct failure *failure);
 void image_clear(struct image *image);
@@ -77,9 +80,24 @@ struct metadata_sender {
 };
 /* The paths come in the order of a scan. `first` is the first name of the entry's inode. */
 void metadata_send(struct metadata_sender *sender, const char *path, const char *first);
-/* Both take the data of a FRAME_ENTRY. The first creates the entry unless it is a regular file. The
- * second sets its metadata, and must follow the creation of all entries. */
+/* Appends the data of a FRAME_ENTRY. */
+void metadata_encode(const struct image_entry *entry, const char *first, struct strbuf *data);
+struct bytes {
+	const char *start; /* nullptr: the data was too short */
+	size_t size;
+};
+/* Such data, into which it points. */
+struct metadata_entry {
+	struct stat st;
+	const char *path, *first;
+	struct bytes target, attributes; /* the second begins with their number */
+};
+/* Returns 0 or -EPROTO. */
+int metadata_parse(const char *data, size_t size, struct metadata_entry *ret);
+/* Creates the entry unless it is a regular file. */
 int metadata_create(const char *data, size_t size, struct failure *failure);
-int metadata_set(const char *data, size_t size, const struct sums *sums, struct failure *failure);
+/* Sets the metadata of each FRAME_ENTRY that was written to a spool, after all entries have been
+ * created. `sums` may be nullptr. An error of the spool sets no `failure`. */
+int metadata_set_all(FILE *entries, const struct sums *sums, struct failure *failure);
 
 #endif

@@ -57,15 +57,15 @@ static int store_entry(const struct scan_entry *scanned, void *file, struct fail
 	return r;
 }
 
-int image_scan(struct image *image, int state, struct failure *failure)
+int image_scan(struct image *image, const char *top, int state, struct failure *failure)
 {
 	_cleanup_(fclosep) FILE *file = frame_open_spool(state);
 	struct image_piece piece = { .kind = PIECE_MAPPED };
 	int r = 0;
 
 	*image = (struct image){ .begun_s = time(nullptr), .begun_usec = boot_now_usec() };
-	r = file ? scan_tree(SANDBOX_VOLUME, store_entry, file, failure) : -errno;
-	if (chdir(SANDBOX_VOLUME) < 0)
+	r = file ? scan_tree(top, store_entry, file, failure) : -errno;
+	if (chdir(top) < 0)
 		return -errno;
 	r = r ?: frame_flush(file);
 	if (r < 0)
@@ -91,6 +91,17 @@ const struct image_entry *image_next(struct image_cursor *cursor)
 	if (cursor->offset == piece->size)
 		*cursor = (struct image_cursor){ cursor->image, cursor->piece + 1, 0 };
 	return entry;
+}
+
+const char *image_first_name(struct inodes **linked, const struct image_entry *entry)
+{
+	const struct stat *st = &entry->st;
+
+	if (S_ISDIR(st->st_mode) || st->st_nlink < 2)
+		return entry->path;
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr): the set has a number for each inode. */
+	return (const char *)(intptr_t)inodes_add(linked, st->st_dev, st->st_ino,
+						  (intptr_t)entry->path);
 }
 
 int image_walk(const void *image, scan_fn visit, void *userdata, struct failure *failure)

@@ -176,6 +176,8 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.stage = done ? report->stage : STAGE_PREPARING,
 		.trusted = state != VOLUME_STEP_RUNNING && report->trusted,
 		.missed = missed,
+		.damaged =
+			state == VOLUME_STEP_FAILED && report->damaged[0] ? report->damaged : NULL,
 		.audited = done ? report->audited : 0,
 		.seed = done && report->seed[0] ? report->seed : NULL,
 	};

@@ -19,10 +19,11 @@ static bool is_at_addresses(int fd)
 }
 
 /* An unwritten extent reads as zeros, like a hole. Returns the end of the extent. */
-static uint64_t add_extent(struct layout *layout, const struct fiemap_extent *extent, uint64_t from)
+static uint64_t add_extent(struct layout *layout, const struct fiemap_extent *extent, uint64_t from,
+			   uint32_t ignored)
 {
 	const uint32_t flags =
-		extent->fe_flags & ~(uint32_t)(FIEMAP_EXTENT_LAST | FIEMAP_EXTENT_MERGED);
+		extent->fe_flags & ~(ignored | FIEMAP_EXTENT_LAST | FIEMAP_EXTENT_MERGED);
 	const uint64_t start = MAX2(from, (uint64_t)extent->fe_logical);
 	const uint64_t end = MIN2(layout->size, (uint64_t)(extent->fe_logical + extent->fe_length));
 
@@ -36,15 +37,13 @@ static uint64_t add_extent(struct layout *layout, const struct fiemap_extent *ex
 	return MAX2(from, end);
 }
 
-int layout_read(int fd, uint64_t size, struct layout *ret)
+static int read_extents(int fd, uint64_t size, uint32_t ignored_flags, struct layout *ret)
 {
 	_cleanup_free_ struct fiemap *map =
 		xmalloc(sizeof(*map) + EXTENTS_MAX * sizeof(struct fiemap_extent));
 	bool more = true;
 
 	*ret = (struct layout){ .size = size };
-	if (!is_at_addresses(fd))
-		return -EOPNOTSUPP;
 	for (uint64_t offset = 0; more && offset < size;) {
 		*map = (struct fiemap){ .fm_start = offset,
 					.fm_length = size - offset,
@@ -53,8 +52,19 @@ int layout_read(int fd, uint64_t size, struct layout *ret)
 		if (ioctl(fd, FS_IOC_FIEMAP, map) < 0)
 			return -errno;
 		for (uint32_t i = 0; i < map->fm_mapped_extents; i++)
-			offset = add_extent(ret, &map->fm_extents[i], offset);
+			offset = add_extent(ret, &map->fm_extents[i], offset, ignored_flags);
 		more = map->fm_mapped_extents == EXTENTS_MAX;
 	}
 	return 0;
+}
+
+int layout_read(int fd, uint64_t size, struct layout *ret)
+{
+	*ret = (struct layout){ .size = size };
+	return is_at_addresses(fd) ? read_extents(fd, size, 0, ret) : -EOPNOTSUPP;
+}
+
+int layout_read_shared(int fd, uint64_t size, struct layout *ret)
+{
+	return read_extents(fd, size, FIEMAP_EXTENT_SHARED, ret);
 }

@@ -14,7 +14,7 @@ struct wire_entry {
 
 /* --- the sender */
 
-static void send_entry(FILE *out, const struct image_entry *entry, const char *first)
+void metadata_encode(const struct image_entry *entry, const char *first, struct strbuf *data)
 {
 	const struct stat *st = &entry->st;
 	const struct wire_entry wire = { htole64(st->st_mode),
@@ -23,12 +23,18 @@ static void send_entry(FILE *out, const struct image_entry *entry, const char *f
 					 htole64(st->st_rdev),
 					 htole64((uint64_t)st->st_mtim.tv_sec),
 					 htole64((uint64_t)st->st_mtim.tv_nsec) };
+
+	strbuf_add(data, &wire, sizeof(wire));
+	strbuf_add(data, entry->path, entry->path_size);
+	strbuf_add(data, first, strlen(first) + 1);
+	strbuf_add(data, entry->path + entry->path_size, entry->extras_size);
+}
+
+static void send_entry(FILE *out, const struct image_entry *entry, const char *first)
+{
 	_cleanup_(strbuf_clear) struct strbuf data = STRBUF_INIT;
 
-	strbuf_add(&data, &wire, sizeof(wire));
-	strbuf_add(&data, entry->path, entry->path_size);
-	strbuf_add(&data, first, strlen(first) + 1);
-	strbuf_add(&data, entry->path + entry->path_size, entry->extras_size);
+	metadata_encode(entry, first, &data);
 	frame_write(out, (struct frame){ FRAME_ENTRY, (uint32_t)data.size, 0 }, data.text);
 }
 
@@ -55,16 +61,6 @@ void metadata_send(struct metadata_sender *sender, const char *path, const char 
 
 /* --- the receiver */
 
-struct bytes {
-	const char *start; /* nullptr: the data was too short */
-	size_t size;
-};
-struct entry {
-	struct stat st;
-	const char *path, *first;
-	struct bytes target, attributes; /* the second begins with their number */
-};
-
 static struct bytes take(struct bytes *from, uint64_t size)
 {
 	const struct bytes taken = { from->start, size };
@@ -90,11 +86,11 @@ static const char *take_text(struct bytes *from)
 	return take(from, from->start ? strnlen(from->start, from->size) + 1 : 0).start;
 }
 
-static int parse(const char *data, size_t size, struct entry *ret)
+int metadata_parse(const char *data, size_t size, struct metadata_entry *ret)
 {
 	struct bytes rest = { data, size };
 
-	*ret = (struct entry){};
+	*ret = (struct metadata_entry){};
 	ret->st.st_mode = (mode_t)take_number(&rest);
 	ret->st.st_uid = (uid_t)take_number(&rest);
 	ret->st.st_gid = (gid_t)take_number(&rest);
@@ -109,7 +105,7 @@ static int parse(const char *data, size_t size, struct entry *ret)
 	return rest.start ? 0 : -EPROTO;
 }
 
-static int explain(const struct entry *entry, int r, struct failure *failure)
+static int explain(const struct metadata_entry *entry, int r, struct failure *failure)
 {
 	if (r == -ENOSPC || r == -EDQUOT)
 		return fail_full(failure, -r);
@@ -119,8 +115,8 @@ static int explain(const struct entry *entry, int r, struct failure *failure)
 int metadata_create(const char *data, size_t size, struct failure *failure)
 {
 	_cleanup_free_ char *target = nullptr;
-	struct entry entry;
-	const int r = parse(data, size, &entry);
+	struct metadata_entry entry;
+	const int r = metadata_parse(data, size, &entry);
 
 	if (r < 0 || S_ISREG(entry.st.st_mode))
 		return explain(&entry, r, failure);
@@ -145,7 +141,7 @@ static int change_attributes(const char *path, struct bytes list, bool sets)
 	return 0;
 }
 
-static int set_attributes(const struct entry *entry)
+static int set_attributes(const struct metadata_entry *entry)
 {
 	_cleanup_(failure_clear) struct failure ignored = FAILURE_INIT;
 	_cleanup_(strbuf_clear) struct strbuf present = STRBUF_INIT;
@@ -159,7 +155,7 @@ static int set_attributes(const struct entry *entry)
 }
 
 /* A change of the owner clears the setuid bit and the capabilities, so it comes first. */
-static int set_all(const struct entry *entry, const struct stat *present)
+static int set_all(const struct metadata_entry *entry, const struct stat *present)
 {
 	const struct stat *st = &entry->st;
 	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, st->st_mtim };
@@ -178,7 +174,7 @@ static int set_all(const struct entry *entry, const struct stat *present)
 
 /* The sums of a file stay true when only its metadata changes. A pass that has lost its instant may
  * not have sent the file; the next one does. */
-static int set_entry(const struct entry *entry, const struct sums *sums)
+static int set_entry(const struct metadata_entry *entry, const struct sums *sums)
 {
 	struct summary summary = {};
 	struct stat before, after;
@@ -188,7 +184,9 @@ static int set_entry(const struct entry *entry, const struct sums *sums)
 		return verdict_is_race(errno) ? 0 : -errno;
 	if ((before.st_mode & S_IFMT) != (entry->st.st_mode & S_IFMT))
 		return 0;
-	r = set_all(entry, &before) ?: sums_get(sums, before.st_dev, before.st_ino, &summary);
+	r = set_all(entry, &before);
+	if (r == 0 && sums)
+		r = sums_get(sums, before.st_dev, before.st_ino, &summary);
 	if (r < 0 || !S_ISREG(before.st_mode) || !sums_are_current(&summary, &before))
 		return r;
 	if (lstat(entry->path, &after) < 0)
@@ -197,10 +195,18 @@ static int set_entry(const struct entry *entry, const struct sums *sums)
 	return sums_put(sums, &summary);
 }
 
-int metadata_set(const char *data, size_t size, const struct sums *sums, struct failure *failure)
+int metadata_set_all(FILE *entries, const struct sums *sums, struct failure *failure)
 {
-	struct entry entry;
-	const int r = parse(data, size, &entry) ?: set_entry(&entry, sums);
+	_cleanup_free_ char *data = xmalloc(RUN_BYTES + 1);
+	struct metadata_entry entry;
+	struct frame frame = {};
+	int r = 0;
 
-	return explain(&entry, r, failure);
+	frame_write(entries, (struct frame){ .kind = FRAME_END }, nullptr);
+	r = spool_rewind(entries);
+	while (r == 0 && (r = frame_read(entries, &frame, data)) == 0 && frame.kind != FRAME_END) {
+		r = metadata_parse(data, frame.size, &entry) ?: set_entry(&entry, sums);
+		r = explain(&entry, r, failure);
+	}
+	return r;
 }

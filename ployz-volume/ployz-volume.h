@@ -20,9 +20,9 @@
 #define SANDBOX_NAME "volume"
 #define SANDBOX_VOLUME_PARENT "/main"
 #define SANDBOX_VOLUME SANDBOX_VOLUME_PARENT "/" SANDBOX_NAME
-#define SANDBOX_SOURCE_PARENT "/source" /* JOB_COPY */
+#define SANDBOX_SOURCE_PARENT "/source" /* JOB_COPY and JOB_UNDO_MAKE */
 #define SANDBOX_SOURCE SANDBOX_SOURCE_PARENT "/" SANDBOX_NAME
-/* JOB_RECEIVE; the receiver sees only SANDBOX_VOLUME_PARENT. */
+/* JOB_RECEIVE and JOB_REBUILD; the receiver sees only SANDBOX_VOLUME_PARENT. */
 #define SANDBOX_BASIS_PARENT "/basis"
 #define SANDBOX_BASIS SANDBOX_VOLUME_PARENT SANDBOX_BASIS_PARENT "/" SANDBOX_NAME
 #define SANDBOX_RSYNC "/rsync"
@@ -74,6 +74,7 @@ struct report {
 	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
 	char seed[2 * sizeof(uint64_t) + 1];
 	char suspect[600], missed[600];
+	char damaged[64];
 	char reason[1024];
 	char hint[256];
 };
@@ -269,6 +270,13 @@ int scan_walk(const void *top, scan_fn visit, void *userdata, struct failure *fa
 #define TREE_AT(path) ((const struct tree){ scan_walk, (path) })
 /* Like strcmp(), but the entries of a directory follow it immediately. */
 int scan_compare(const char *a, const char *b);
+/* The same, but NULL is the end of a tree, and follows every path. */
+static inline int scan_compare_ends(const char *a, const char *b)
+{
+	if (a && b)
+		return scan_compare(a, b);
+	return a ? -1 : !!b;
+}
 
 /* A set of inodes, each with a number. NULL is the empty set. */
 struct inodes;
@@ -281,6 +289,10 @@ DEFINE_CLEANUP(struct inodes, inodes_free);
 /* --- files.c */
 
 int files_count(const struct work *work, struct failure *failure);
+
+/* --- stamp.c */
+
+int stamp_run(const struct work *work, struct failure *failure);
 
 /* --- survey.c */
 

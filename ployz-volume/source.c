@@ -6,9 +6,12 @@
 
 int source_open(struct source *source, const struct work *work)
 {
+	const bool takes_seed = work->job->seed && !sums_exist(work->state, work->job->listing);
 	int r = sums_open(&source->sums, work->state, work->job->listing, true);
 
 	source->work = work;
+	if (r == 0 && takes_seed)
+		r = sums_use_seed(&source->sums, strtoull(work->job->seed, nullptr, 16));
 	if (r < 0 || !work->job->tracked)
 		return r;
 	if (work->report->tracking == TRACKING_ON)

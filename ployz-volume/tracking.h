@@ -89,6 +89,8 @@ int tracker_run(const struct work *work, struct failure *failure);
 /* Writes the file back, and reads the addresses of its first `size` bytes. Returns 0, -EOPNOTSUPP
  * if the file's bytes need not be at an address, or another negative errno. */
 int layout_read(int fd, uint64_t size, struct layout *ret);
+/* The same for a file on a btrfs, whose blocks may belong to other files too. */
+int layout_read_shared(int fd, uint64_t size, struct layout *ret);
 
 /* --- delta.c */
 

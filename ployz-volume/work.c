@@ -7,7 +7,7 @@
 #include <sys/vfs.h>
 
 #include "lib/daemon/disk.h"
-#include "ployz-volume/tracking.h"
+#include "ployz-volume/undo.h"
 
 /* The first version of XFS's geometry, whose header is not among those of the kernel. */
 struct xfs_geometry {
@@ -126,6 +126,11 @@ static int run_reflink(const struct work *work, struct failure *failure)
 	return lock_volume(failure) ?: clone_share(work, failure);
 }
 
+static int run_rebuild(const struct work *work, struct failure *failure)
+{
+	return lock_volume(failure) ?: rebuild_run(work, failure);
+}
+
 static int run_import(const struct work *work, struct failure *failure)
 {
 	int r = lock_volume(failure) ?: tar_import(work, failure);
@@ -199,6 +204,8 @@ enum {
 	RSYNC = 32,
 	NAME = 64,
 	DEVICE = 128,
+	BASIS = 256, /* it may have one, as `source` */
+	OUTPUT = 512,
 };
 
 static const struct {
@@ -208,7 +215,7 @@ static const struct {
 	[JOB_CHECK] = { run_check, RSYNC },
 	[JOB_MEASURE] = { run_measure, PATH | DEVICE },
 	[JOB_SEND] = { work_send, PATH | LISTING | STREAM | RSYNC },
-	[JOB_RECEIVE] = { run_receive, PATH | WRITES | STREAM | RSYNC },
+	[JOB_RECEIVE] = { run_receive, PATH | WRITES | STREAM | RSYNC | BASIS },
 	[JOB_DIGEST] = { work_digest_run, PATH },
 	[JOB_COPY] = { run_copy, PATH | WRITES | SOURCE },
 	[JOB_FORGET] = { run_forget, LISTING },
@@ -221,6 +228,11 @@ static const struct {
 	[JOB_SYNC] = { run_sync, PATH },
 	[JOB_TRACK] = { tracker_run, PATH | WRITES | DEVICE },
 	[JOB_AUDIT] = { auditor_run, PATH | LISTING | DEVICE },
+	[JOB_STAMP] = { stamp_run, PATH | NAME },
+	[JOB_UNDO_MAKE] = { undo_make, PATH | SOURCE | NAME | OUTPUT },
+	[JOB_UNDO_MERGE] = { undo_merge, NAME | OUTPUT },
+	[JOB_UNDO_TIDY] = { undo_tidy, NAME },
+	[JOB_REBUILD] = { run_rebuild, PATH | WRITES | NAME | BASIS },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },
@@ -251,6 +263,12 @@ static const char *missing(const struct work *work, unsigned needs)
 	    (job->standby && !is_file_name(job->standby)) ||
 	    ((job->kind == JOB_SNAPSHOT || job->kind == JOB_SWAP) && !is_file_name(job->source)))
 		return "the name of a subvolume";
+	if (((needs & OUTPUT) && !is_file_name(job->output)) ||
+	    (job->source_listing && !is_file_name(job->source_listing)))
+		return "file names";
+	for (char **undo = job->undos; undo && *undo; undo++)
+		if (!is_file_name(*undo))
+			return "file names";
 	if ((needs & STREAM) && work->stream < 0)
 		return "a stream";
 	return job->rate < 0 ? "a rate that is not negative" : NULL;
@@ -266,7 +284,7 @@ int work_run(struct work *work, struct failure *failure)
 		.volume = needs & PATH ? job->path : NULL,
 		.writable = needs & WRITES,
 		.source = needs & SOURCE ? job->source : NULL,
-		.basis = job->kind == JOB_RECEIVE ? job->source : NULL,
+		.basis = needs & BASIS ? job->source : NULL,
 		.rsync = needs & RSYNC ? work->config->rsync : NULL,
 	};
 	static struct device device;

@@ -2,6 +2,8 @@
  */
 #include "timerd/timerd.h"
 
+#include "lib/model/rules/protection.h"
+
 #define GRACE_USEC (30 * SECOND_USEC)	  /* for a deploy to cancel, or a container to stop */
 #define LOST_GRACE_USEC (5 * SECOND_USEC) /* when another machine may soon start the next run */
 
@@ -13,6 +15,7 @@ struct run {
 	uint64_t begun_usec, renewed_usec; /* boot-time clock */
 	struct subprocess *subprocess;	   /* NULL: it has ended */
 	char *reason;			   /* why it was stopped, or NULL */
+	int level;			   /* of its start and its success in the log */
 	bool timed_out;
 	enum run_outcome outcome;
 	int status;
@@ -46,7 +49,7 @@ static void on_end(int status, const char *output, void *userdata)
 	if (status < 0 && !run->reason)
 		run->reason = xstrdup("ployzctl was killed, or could not be started");
 	run->outcome = outcome_of(run);
-	log_write(run->outcome == RUN_SUCCEEDED ? LOG_INFO : LOG_WARNING, NULL,
+	log_write(run->outcome == RUN_SUCCEEDED ? run->level : LOG_WARNING, NULL,
 		  "schedule %s: run %lld: %s", run->name, (long long)run->number,
 		  run_outcome_names[run->outcome]);
 	deferred_schedule(run->timerd->advance);
@@ -62,6 +65,7 @@ struct run *run_start(struct timerd *timerd, const struct schedule_record *sched
 			     .name = xstrdup(schedule->name),
 			     .id = xstrdup(schedule->id),
 			     .number = number,
+			     .level = due && protection_is_routine(schedule) ? LOG_DEBUG : LOG_INFO,
 			     .timeout_usec = schedule->timeout,
 			     .begun_usec = boot_now_usec(),
 			     .renewed_usec = claimed_usec,
@@ -69,7 +73,7 @@ struct run *run_start(struct timerd *timerd, const struct schedule_record *sched
 	/* agentd enforces the limit of a job from its start, before which it may wait as long. */
 	if (schedule_is_job(run->name))
 		run->timeout_usec *= 2;
-	log_info("schedule %s: run %lld started", run->name, (long long)number);
+	log_write(run->level, NULL, "schedule %s: run %lld started", run->name, (long long)number);
 	run->subprocess = command_start(timerd, run->name, due, command,
 					run->timeout_usec + 2 * GRACE_USEC, on_end, run);
 	return run;

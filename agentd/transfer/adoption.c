@@ -1,6 +1,6 @@
-/* Adoption: makes data that this machine already has, or an operator's archive, a confirmed copy,
- * which a commit can then name. Another engine volume is copied, because the engine cannot rename
- * it. */
+/* Adoption: makes data that this machine already has, an earlier state, or an operator's archive, a
+ * confirmed copy, which a commit can then name. Another engine volume is copied, because the engine
+ * cannot rename it. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
@@ -20,6 +20,8 @@ static enum room_claim claim_of(const struct transfer *transfer)
 {
 	_cleanup_(volume_copy_freep) struct volume_copy *own = codec_new(&volume_copy_schema);
 
+	if (transfer->order->moment)
+		return CLAIM_ORDINARY;
 	return container_volume_parse(transfer->agentd->migrated, transfer->order->source, own)
 		       ? CLAIM_RECOVERY
 		       : CLAIM_ORDINARY;
@@ -65,7 +67,11 @@ static void on_disk(const struct volume_step *step, void *userdata)
 	if (step->state == VOLUME_STEP_RUNNING)
 		return;
 	transfer->job = NULL;
-	if (step->state == VOLUME_STEP_FAILED || check_room(transfer, step))
+	if (step->state == VOLUME_STEP_DONE && !check_room(transfer, step))
+		return;
+	if (transfer->order->moment)
+		rebuilds_start(transfer);
+	else
 		transfer->job = job_start(transfer->agentd, &job, -1, on_copied, transfer);
 }
 
@@ -131,6 +137,20 @@ static void on_room_listed(const struct map *volumes, const char *error, void *u
 
 /* --- data of this machine */
 
+static void on_moment_created(struct transfer *transfer)
+{
+	read_disk(transfer);
+}
+
+static void on_standby_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	transfer->inventory = NULL;
+	if (rebuilds_find(transfer, volumes, error))
+		creation_start(transfer, volumes, error, on_moment_created);
+}
+
 static void on_source_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
@@ -172,6 +192,8 @@ static inventory_fn first_step(const struct volume_order *order)
 {
 	if (order->promote)
 		return promotion_start;
+	if (order->moment)
+		return on_standby_listed;
 	if (order->input)
 		return on_room_listed;
 	return order->source ? on_source_listed : on_copy_listed;

@@ -11,7 +11,8 @@ struct catalog {
 	struct bus_call *call;
 	struct inventory *inventory; /* NULL: the engine has answered */
 	struct volume_listed listed;
-	struct pairs paths; /* engine name → directory, of the copies to measure */
+	struct pairs paths;	/* engine name → directory, of the copies to measure */
+	struct pairs unstamped; /* the same for those that need a stamp */
 	struct timer *wait;
 };
 
@@ -21,6 +22,7 @@ static void catalog_free(struct catalog *catalog)
 	inventory_cancel(catalog->inventory);
 	codec_clear(&volume_listed_schema, &catalog->listed);
 	pairs_free(&catalog->paths);
+	pairs_free(&catalog->unstamped);
 	timer_free(catalog->wait);
 	free(catalog);
 }
@@ -63,6 +65,9 @@ static void add_volume(struct catalog *catalog, const char *name,
 	marks_describe(catalog->agentd, name, copy);
 	if (!copy->error)
 		copy->error = xstrdup(volume->error);
+	copy->exported = archives_read(catalog->agentd->transfers.archives, name);
+	if (request->stamps && copy->state == COPY_LIVE && copy->guarded && volume->path)
+		pairs_add(&catalog->unstamped, name, volume->path);
 	if (!request->measure || !volume->path)
 		return;
 	pairs_add(&catalog->paths, copy->engine_name, volume->path);
@@ -190,6 +195,13 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy, bool is
 	return true;
 }
 
+static bool take_stamp(struct catalog *catalog, struct volume_copy *copy)
+{
+	const char *path = pairs_get(&catalog->unstamped, copy->engine_name);
+
+	return !path || copy->stamped || stamps_describe(catalog->agentd, path, copy, catalog_poll);
+}
+
 static void take_check(struct volume_listed *listed, const struct volume_step *step,
 		       const struct agentd *agentd)
 {
@@ -214,8 +226,9 @@ static void take_check(struct volume_listed *listed, const struct volume_step *s
 	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
 		listed->free_bytes = step->total_bytes;
 	if (listed->free_bytes >= 0)
-		listed->free_bytes +=
-			listed->superseded_bytes + old_images_volume_bytes(agentd->old_images);
+		listed->free_bytes += listed->superseded_bytes +
+				      old_images_volume_bytes(agentd->old_images) +
+				      undo_jobs_spare_bytes(agentd);
 	if (step->state == VOLUME_STEP_FAILED)
 		set_problem(listed, step->reason, step->hint);
 }
@@ -229,7 +242,8 @@ static bool try_answer(struct catalog *catalog)
 	bool complete = check;
 
 	for (size_t i = 0; i < listed->n_copies; i++)
-		complete &= take_size(catalog, &listed->copies[i], false);
+		complete &= take_size(catalog, &listed->copies[i], false) &&
+			    take_stamp(catalog, &listed->copies[i]);
 	for (size_t i = 0; i < listed->n_image_data; i++)
 		complete &= take_size(catalog, &listed->image_data[i], false);
 	for (size_t i = 0; i < listed->n_sources; i++)
@@ -288,6 +302,8 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 		add_missing(catalog, &record->copy);
 	for (size_t i = 0; request->takeover && i < request->takeover->sources.count; i++)
 		add_source(catalog, inventory, &request->takeover->sources.items[i]);
+	if (request->timelines)
+		timelines_list(agentd, request, &catalog->listed);
 	timer_arm(catalog->wait, TRANSFER_WAIT_USEC);
 	catalog_poll(agentd);
 }

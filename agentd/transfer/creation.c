@@ -121,7 +121,7 @@ bool creation_awaits_images(struct transfer *transfer, int64_t bytes, loop_fn ag
 	return true;
 }
 
-/* The machine reports its old images and its superseded standbys as free space. */
+/* The machine reports its old images, superseded standbys and undo files as free space. */
 static void make_room(void *userdata)
 {
 	struct transfer *transfer = userdata;
@@ -129,10 +129,12 @@ static void make_room(void *userdata)
 
 	if (order->needed_bytes && creation_awaits_images(transfer, order->needed_bytes, make_room))
 		return;
-	if (order->fits || is_for_pool(transfer) || !standbys_give_up(transfer->agentd))
-		create(transfer);
-	else
+	if (!is_for_pool(transfer) &&
+	    ((!order->fits && standbys_give_up(transfer->agentd)) ||
+	     undo_jobs_make_room(transfer->agentd, order->needed_bytes, order->claim)))
 		retry_for_room(transfer, make_room);
+	else
+		create(transfer);
 }
 
 /* Returns false after failing the task. */

@@ -84,6 +84,15 @@ void partials_take(struct transfer *transfer)
 
 /* --- expiry */
 
+/* The command that has asked for a rebuilt state removes it, unless it is interrupted. */
+static bool is_left_over(const struct volume_copy *copy)
+{
+	uint64_t usec = 0;
+
+	return copy->state == COPY_KEPT && copy->capture->rebuilt && !copy->capture->written &&
+	       time_parse(copy->since, &usec) == 0 && usec + PARTIAL_KEEP_USEC <= time_now_usec();
+}
+
 void partials_expire(void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -94,7 +103,7 @@ void partials_expire(void *userdata)
 		_cleanup_free_ char *name = name_of(agentd, &record->copy);
 
 		if ((settling_has_expired(&record->copy, time_now_usec()) ||
-		     standbys_is_over(agentd, &record->copy)) &&
+		     is_left_over(&record->copy) || standbys_is_over(agentd, &record->copy)) &&
 		    !transfers_user(&agentd->transfers, name))
 			removals_discard(&record->copy, agentd);
 	}

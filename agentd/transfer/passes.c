@@ -75,6 +75,7 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	ticket.keeps = transfer_keeps_listing(transfer);
 	ticket.exported = transfer->order->exported;
 	ticket.continues = xstrdup(transfer->continues);
+	ticket.seed = xstrdup(timelines_seed(transfer));
 	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE,
 						       .ticket = &ticket,
 						       .ended_early = transfer->step.ended_early });
@@ -134,6 +135,7 @@ static void on_connected(int fd, void *userdata)
 				  .pass = transfer->passes + 1,
 				  .basis = transfer->send->ticket.basis,
 				  .continues = transfer->continues,
+				  .seed = transfer->send->ticket.seed,
 				  .final = transfer->send->final,
 				  .local = transfer->send->local,
 				  .frozen = transfer->freeze,

@@ -128,10 +128,14 @@ static void sync_deletion(struct removal *removal)
 static void on_deleted(const struct engine_answer *answer, void *userdata)
 {
 	struct removal *removal = userdata;
+	const struct volume_remove *copy = removal->copy;
+	const struct copy_record *record =
+		copies_record(removal->agentd->copies, copy->ns, copy->volume, copy->generation);
 
 	removal->request = NULL;
 	if (engine_ok(answer) || answer->status == 404) {
-		log_info("removed engine volume %s", removal->name);
+		log_write(record && record->scheduled ? LOG_DEBUG : LOG_INFO, NULL,
+			  "removed engine volume %s", removal->name);
 		sync_deletion(removal);
 	} else if (answer->error == 0 && ++removal->attempts < REMOVAL_ATTEMPTS) {
 		timer_arm(removal->next, REMOVAL_RETRY_USEC);

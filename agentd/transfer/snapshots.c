@@ -165,6 +165,7 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 	struct agentd *agentd = userdata;
 	struct transfer *transfer = transfers_take(agentd, call, order);
 	_cleanup_free_ char *reason = NULL;
+	int64_t bytes, inodes;
 	int r;
 
 	if (!transfer)
@@ -179,8 +180,11 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	/* An empty directory takes no block on XFS and btrfs, and 0 would mean "not known". */
-	r = copies_keep(agentd->copies, order, MAX2(transfer->step.disk_bytes, (int64_t)1),
-			transfer->step.files - transfer->step.links);
+	bytes = MAX2(transfer->step.disk_bytes, (int64_t)1);
+	inodes = transfer->step.files - transfer->step.links;
+	if (transfer_standby(transfer))
+		timelines_note(transfer, order, bytes, inodes);
+	r = copies_keep(agentd->copies, order, bytes, inodes);
 	if (r < 0) {
 		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
 				   strerror(-r));

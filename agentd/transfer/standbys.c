@@ -27,7 +27,7 @@ static bool is_read(const struct agentd *agentd, const struct volume_copy *copy)
 	_cleanup_free_ char *name = name_of(agentd, copy);
 
 	return archives_read(agentd->transfers.archives, name) ||
-	       transfers_user(&agentd->transfers, name);
+	       transfers_user(&agentd->transfers, name) || timelines_need(agentd, copy);
 }
 
 /* --- trim */
@@ -96,7 +96,7 @@ static int64_t *older_generations(const struct agentd *agentd, const struct volu
 	return list;
 }
 
-/* Returns true if it has answered the call. */
+/* Returns true if it has answered the call, which is NULL after the refresh. */
 static bool settle(struct agentd *agentd, struct bus_call *call, const struct volume_order *order,
 		   const struct volume_copy *newest, const struct copy_record *old)
 {
@@ -109,15 +109,17 @@ static bool settle(struct agentd *agentd, struct bus_call *call, const struct vo
 	enum standby_fate fate = STANDBY_STAYS;
 	int r = 0;
 
-	if (input.bytes < 0) {
+	if (input.bytes < 0 && call) {
 		bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_RUNNING });
 		return true;
 	}
+	if (input.bytes < 0)
+		return false;
 	compare_siblings(agentd, &input);
 	fate = superseding_decide(&input);
 	if (fate == STANDBY_HELD)
 		r = copies_hold(agentd->copies, old, input.bytes, time_now_usec() + HOLD_USEC);
-	if (r < 0) {
+	if (r < 0 && call) {
 		steps_refuse(agentd, call, "keep a standby of", order, failure_write_hint(r),
 			     strerror(-r));
 		return true;
@@ -131,7 +133,20 @@ static bool settle(struct agentd *agentd, struct bus_call *call, const struct vo
 						      .volume = copy->volume,
 						      .generation = copy->generation },
 		       order->command.deploy, call, true);
-	return true;
+	return call != NULL;
+}
+
+static bool settle_all(struct agentd *agentd, struct bus_call *call,
+		       const struct volume_order *order, const struct volume_copy *newest)
+{
+	size_t count = 0;
+	_cleanup_free_ int64_t *older = older_generations(agentd, order, newest, &count);
+
+	for (size_t i = 0; i < count; i++)
+		if (settle(agentd, call, order, newest,
+			   copies_record(agentd->copies, newest->ns, order->volume, older[i])))
+			return true;
+	return false;
 }
 
 /* The answer describes the newest held standby. A small volume is always copied in full, so a
@@ -164,25 +179,35 @@ static void conclude(struct agentd *agentd, struct bus_call *call, const struct 
 				  .state = VOLUME_STEP_DONE, .reason = reason, .hint = hint });
 }
 
+/* Returns the standby that the order's refresh has made, or NULL if it is gone. */
+static const struct volume_copy *made_by(const struct agentd *agentd,
+					 const struct volume_order *order)
+{
+	const struct volume_copy *copy =
+		copies_get(agentd->copies, order->command.ns, order->volume, order->generation);
+
+	return copy && is_standby(copy) ? copy : NULL;
+}
+
 void standbys_trim(struct agentd *agentd, struct bus_call *call, const struct volume_order *order)
 {
-	const char *ns = order->command.ns;
-	const struct volume_copy *newest =
-		copies_get(agentd->copies, ns, order->volume, order->generation);
-	_cleanup_free_ int64_t *older = NULL;
-	size_t count = 0;
+	const struct volume_copy *newest = made_by(agentd, order);
 
-	if (!newest || !is_standby(newest)) {
+	if (!newest)
 		steps_refuse(agentd, call, "replace a standby of", order, NEXT_REPEAT,
 			     "the new one is gone");
-		return;
-	}
-	older = older_generations(agentd, order, newest, &count);
-	for (size_t i = 0; i < count; i++)
-		if (settle(agentd, call, order, newest,
-			   copies_record(agentd->copies, ns, order->volume, older[i])))
-			return;
-	conclude(agentd, call, order, newest);
+	else if (timelines_delay_trim(agentd, order))
+		bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_RUNNING });
+	else if (!settle_all(agentd, call, order, newest))
+		conclude(agentd, call, order, newest);
+}
+
+void standbys_settle(struct agentd *agentd, const struct volume_order *order)
+{
+	const struct volume_copy *newest = made_by(agentd, order);
+
+	if (newest)
+		settle_all(agentd, NULL, order, newest);
 }
 
 /* --- their end */

@@ -17,6 +17,9 @@ void transfer_setup(struct agentd *agentd)
 	timer_arm(agentd->transfers.expiry, TRANSFER_WAIT_USEC);
 	agentd->transfers.comparing = timer_new(agentd->daemon->loop, comparisons_poll, agentd);
 	comparisons_load(agentd);
+	agentd->transfers.undoing = timer_new(agentd->daemon->loop, undo_jobs_poll, agentd);
+	timelines_load(agentd);
+	timelines_wake(agentd);
 }
 
 void transfer_teardown(struct agentd *agentd)
@@ -34,6 +37,9 @@ void transfer_teardown(struct agentd *agentd)
 	free(transfers->unsaved_miss);
 	comparisons_clear(transfers);
 	timer_free(transfers->comparing);
+	stamps_clear(transfers);
+	timelines_clear(transfers);
+	timer_free(transfers->undoing);
 	sizes_free(transfers->sizes);
 	while (!LIST_EMPTY(&transfers->jobs))
 		job_cancel(LIST_FIRST(&transfers->jobs));

@@ -6,6 +6,7 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/stream/stream.h"
+#include "agentd/transfer/timelines.h"
 #include "agentd/transfer/tracking.h"
 #include "agentd/volume/volume.h"
 #include "lib/ployz.h"
@@ -111,6 +112,7 @@ struct transfer {
 	bool confirmed;		    /* the new copy is complete and synced */
 	char *source;		    /* the directory to adopt or clone, or the basis, or NULL */
 	char *original;		    /* the engine volume to clone or to continue, or NULL */
+	char **undos;		    /* that lead from `original` to the moment to rebuild */
 	struct timer *room;	    /* set while room is made for the copy */
 	uint64_t room_pass;	    /* see old_images_make_room() */
 	int64_t source_bytes;	    /* disk space of the data to adopt */
@@ -148,6 +150,9 @@ struct transfers {
 	struct map audits;	 /* listing → struct audit_job */
 	struct map comparisons;	 /* listing → struct original */
 	struct timer *comparing; /* of the originals */
+	struct map stamps;	 /* engine name → struct stamp */
+	struct map timelines;	 /* NS.VOLUME → struct kept_timeline */
+	struct timer *undoing;	 /* polls their jobs */
 };
 /* Returns the command's transfer, which is created if necessary. Returns NULL after answering the
  * call if the command cannot be executed. */
@@ -247,7 +252,7 @@ struct superseding {
 	int64_t bytes;			  /* of the copy; 0: not known */
 	int64_t newer_bytes;		  /* of the smallest newer standby; 0: not known */
 	size_t larger_held;		  /* the other held standbys that rank before it */
-	bool is_read;			  /* by an export or a deploy */
+	bool is_read;			  /* by an export, a deploy or the job of an undo file */
 	bool is_wanted; /* the next refresh can continue from a partial copy, and has none yet */
 };
 enum standby_fate { STANDBY_STAYS, STANDBY_HELD, STANDBY_REUSED, STANDBY_REMOVED };
@@ -258,6 +263,8 @@ bool superseding_has_expired(const struct volume_copy *copy, uint64_t now_usec);
 /* --- standbys.c: the standbys that newer ones have superseded */
 /* Serves agentd.volume.trim for a standby. */
 void standbys_trim(struct agentd *agentd, struct bus_call *call, const struct volume_order *order);
+/* Does the same for a refresh that has ended. */
+void standbys_settle(struct agentd *agentd, const struct volume_order *order);
 /* Whether the copy is a superseded or held standby that is no longer needed. */
 bool standbys_is_over(const struct agentd *agentd, const struct volume_copy *copy);
 /* Begins to remove the superseded standbys that no transfer takes over. Returns whether one is
@@ -352,6 +359,14 @@ void sizes_forget_check(struct sizes *sizes);
 void sizes_forget_failure(struct sizes *sizes, const char *path);
 /* Forgets the result for `path` if it has no files, so that the next request sees a first write. */
 void sizes_forget_empty(struct sizes *sizes, const char *path);
+
+/* --- stamps.c */
+/* Sets `stamp` and `stamped`, or returns false and later calls `found` with the agentd. */
+bool stamps_describe(struct agentd *agentd, const char *path, struct volume_copy *copy,
+		     loop_fn found);
+/* Serves agentd.volume.renew; `userdata` is the struct agentd. */
+void stamps_renew(struct bus_call *call, void *request, void *userdata);
+void stamps_clear(struct transfers *transfers);
 
 /* --- catalog.c: agentd.volume.list */
 void catalog_serve(struct bus_call *call, void *request, void *userdata);

@@ -40,6 +40,7 @@ static void transfer_free(void *p)
 	free(transfer->continues);
 	free(transfer->source);
 	free(transfer->original);
+	strv_free(transfer->undos);
 	free(transfer);
 }
 
@@ -256,6 +257,13 @@ void transfer_begin(struct transfer *transfer, enum transfer_task task)
 	transfer->task = task;
 }
 
+static const char *verb_of(const struct transfer *transfer)
+{
+	if (transfer->order->moment)
+		return "rebuild an earlier state of";
+	return transfer->order->input ? "import" : verbs[transfer->task];
+}
+
 void transfer_step(struct transfer *transfer, const struct volume_step *step)
 {
 	const struct volume_order *order = transfer->order;
@@ -267,9 +275,8 @@ void transfer_step(struct transfer *transfer, const struct volume_step *step)
 	transfer->job = NULL;
 	if (step->state == VOLUME_STEP_FAILED) {
 		free(transfer->step.reason);
-		transfer->step.reason = steps_reason(
-			transfer->agentd, order->input ? "import" : verbs[transfer->task],
-			transfer->ns, order->volume, step->reason);
+		transfer->step.reason = steps_reason(transfer->agentd, verb_of(transfer),
+						     transfer->ns, order->volume, step->reason);
 		log_warning("%s", transfer->step.reason);
 	}
 	steps_notify(transfer->agentd, order->command.deploy, order->command.ns, order->volume,

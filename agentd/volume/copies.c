@@ -27,6 +27,7 @@ static const struct codec_field copy_record_fields[] = {
 	FIELD(struct copy_record, before, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = copy_state_names),
 	FIELD(struct copy_record, disposable, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct copy_record, scheduled, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct copy_record, snapshot, CODEC_POINTER, .schema = &copy_record_schema),
 	FIELD(struct copy_record, replaces, CODEC_STRING),
 	FIELD_END,
@@ -177,23 +178,39 @@ const struct copy_record *copies_next(const struct copies *copies, const struct 
 	return *cursor ? (*cursor)->value : NULL;
 }
 
+static int write_record(const struct copies *copies, const struct copy_record *record)
+{
+	const struct volume_copy *copy = &record->copy;
+	_cleanup_free_ char *name = name_of(copy->ns, copy->volume, copy->generation);
+	_cleanup_free_ char *path = xasprintf("%s/%s", copies->directory, name);
+	_cleanup_free_ char *text = codec_print(&copy_record_schema, record);
+	const int r = file_write_atomic(path, text, strlen(text), 0600);
+
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+}
+
+/* A schedule may replace a standby twice a minute. */
+static int level_of(const struct copy_record *record)
+{
+	return record->scheduled ? LOG_DEBUG : LOG_INFO;
+}
+
 /* Takes ownership of `record`. */
 static int save(struct copies *copies, struct copy_record *record)
 {
 	struct volume_copy *copy = &record->copy;
-	_cleanup_free_ char *name = name_of(copy->ns, copy->volume, copy->generation), *text = NULL;
-	_cleanup_free_ char *path = xasprintf("%s/%s", copies->directory, name);
+	_cleanup_free_ char *name = name_of(copy->ns, copy->volume, copy->generation);
 	int r;
 
 	copy->since = time_format(time_now_usec());
-	text = codec_print(&copy_record_schema, record);
-	r = file_write_atomic(path, text, strlen(text), 0600);
+	r = write_record(copies, record);
 	if (r < 0) {
 		record_free(record);
-		return log_errno(LOG_ERR, r, "cannot write %s", path);
+		return r;
 	}
-	log_info("copy %lld of volume %s/%s is %s", (long long)copy->generation, copy->ns,
-		 copy->volume, copy_state_names[copy->state]);
+	log_write(level_of(record), NULL, "copy %lld of volume %s/%s is %s",
+		  (long long)copy->generation, copy->ns, copy->volume,
+		  copy_state_names[copy->state]);
 	record_free(map_put(&copies->map, name, record));
 	copies->changed(copies->userdata);
 	return 0;
@@ -210,7 +227,9 @@ int copies_drop(struct copies *copies, const char *ns, const char *volume, int64
 	if (directory < 0 || (unlinkat(directory, name, 0) < 0 && errno != ENOENT) ||
 	    fsync(directory) < 0)
 		return log_errno(LOG_ERR, -errno, "cannot remove %s/%s", copies->directory, name);
-	log_info("copy %lld of volume %s/%s is live or removed", (long long)generation, ns, volume);
+	log_write(level_of(map_get(&copies->map, name)), NULL,
+		  "copy %lld of volume %s/%s is live or removed", (long long)generation, ns,
+		  volume);
 	record_free(map_remove(&copies->map, name));
 	copies->changed(copies->userdata);
 	return 0;
@@ -237,7 +256,7 @@ static struct data_age *present_age(const struct agent_command *command)
 }
 
 static int set_state(struct copies *copies, const struct agent_command *command, const char *volume,
-		     int64_t generation, enum copy_state state, bool resumable)
+		     int64_t generation, enum copy_state state, const struct volume_order *receives)
 {
 	const struct copy_record *old = copies_record(copies, command->ns, volume, generation);
 	bool own = old && streq(old->copy.deploy, command->deploy);
@@ -249,7 +268,8 @@ static int set_state(struct copies *copies, const struct agent_command *command,
 	if (!settling_permits(from, state, own))
 		return -EPERM;
 	record = record_of_deploy(command, volume, generation, state);
-	record->copy.resumable = resumable;
+	record->copy.resumable = receives && receives->resumable;
+	record->scheduled = receives && receives->capture && receives->capture->scheduled;
 	if (state == COPY_SEALED)
 		record->copy.age = present_age(command);
 	if (state == COPY_RECEIVING || from == COPY_RECEIVING)
@@ -262,13 +282,13 @@ static int set_state(struct copies *copies, const struct agent_command *command,
 int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
 	       int64_t generation, enum copy_state state)
 {
-	return set_state(copies, command, volume, generation, state, false);
+	return set_state(copies, command, volume, generation, state, NULL);
 }
 
 int copies_receive(struct copies *copies, const struct volume_order *order)
 {
 	return set_state(copies, &order->command, order->volume, order->generation, COPY_RECEIVING,
-			 order->resumable);
+			 order);
 }
 
 static struct copy_record *record_next(const struct copy_record *old)
@@ -378,6 +398,19 @@ int copies_hold(struct copies *copies, const struct copy_record *standby, int64_
 	record->copy.capture->bytes = bytes;
 	record->copy.capture->held = time_format(until_usec);
 	return save(copies, record);
+}
+
+int copies_renew(struct copies *copies, const struct copy_record *standby, uint64_t usec)
+{
+	struct capture *capture = standby->copy.capture;
+	uint64_t taken_usec = 0;
+
+	usec = MIN2(usec, time_now_usec());
+	if (capture->taken && time_parse(capture->taken, &taken_usec) == 0 && usec <= taken_usec)
+		return 0;
+	free(capture->taken);
+	capture->taken = time_format(usec);
+	return write_record(copies, standby);
 }
 
 int copies_rename(struct copies *copies, const struct copy_record *standby, const char *name)

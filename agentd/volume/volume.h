@@ -27,6 +27,7 @@ struct copy_record {
 	 * the copy. */
 	enum copy_state before;
 	bool disposable; /* see struct volume_order */
+	bool scheduled;	 /* a schedule has made it */
 	/* While a snapshot is being promoted: its own record, and the volume_record_key() of the
 	 * record that the commit replaces (NULL: none). */
 	struct copy_record *snapshot;
@@ -111,6 +112,10 @@ int copies_keep(struct copies *copies, const struct volume_order *order, int64_t
 int copies_supersede(struct copies *copies, const struct copy_record *standby, int64_t bytes);
 int copies_hold(struct copies *copies, const struct copy_record *standby, int64_t bytes,
 		uint64_t until_usec);
+/* Moves the time of a standby forward to this one of the wall clock, but not beyond the present.
+ * Its record stays valid. */
+[[nodiscard]] int copies_renew(struct copies *copies, const struct copy_record *standby,
+			       uint64_t usec);
 /* Returns the disk space of the superseded standbys. */
 int64_t copies_superseded_bytes(const struct copies *copies);
 int64_t copies_superseded_inodes(const struct copies *copies);

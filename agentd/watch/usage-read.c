@@ -3,6 +3,8 @@
 
 #define COUNTER_MAX (INT64_MAX / 1024) /* leaves room for sums and for conversions of units */
 #define PROC_MAX_BYTES (1U << 20)
+static constexpr double DAY_USEC = 86400e6;
+static constexpr uint64_t RATE_MIN_USEC = 60'000'000; /* the start of a process is not typical */
 
 static void add(int64_t *sum, int64_t value)
 {
@@ -69,6 +71,23 @@ void usage_read_container(const json_t *stats, struct resource_use *usage)
 		add(&usage->received_bytes, member(link, "rx_bytes"));
 		add(&usage->sent_bytes, member(link, "tx_bytes"));
 	}
+}
+
+/* A write to a logical volume is counted again for each device below it. */
+int64_t usage_read_daily_writes(const json_t *stats, uint64_t running_usec)
+{
+	const json_t *rows = json_object_get(json_object_get(stats, "blkio_stats"),
+					     "io_service_bytes_recursive");
+	const json_t *row = nullptr;
+	int64_t most = USAGE_UNKNOWN;
+	size_t i = 0;
+
+	json_array_foreach (rows, i, row)
+		if (strcasecmp(json_string_value(json_object_get(row, "op")) ?: "", "write") == 0)
+			most = MAX2(most, member(row, "value"));
+	if (most < 0 || running_usec < RATE_MIN_USEC)
+		return USAGE_UNKNOWN;
+	return (int64_t)MIN2((double)most * DAY_USEC / (double)running_usec, (double)COUNTER_MAX);
 }
 
 static char **lines_of(const char *root, const char *name)

@@ -61,13 +61,25 @@ static bool ask_processes(struct sample *sample)
 	return true;
 }
 
+static void take_stats(const struct sample *sample, const json_t *stats)
+{
+	const struct control *control =
+		control_get(sample->measurement->agentd, sample->instance->instance);
+	uint64_t started_usec = 0;
+
+	usage_read_container(stats, &sample->instance->usage);
+	if (control && time_parse(control->started_at, &started_usec) == 0)
+		sample->instance->daily_write_bytes = usage_read_daily_writes(
+			stats, time_now_usec() - MIN2(started_usec, time_now_usec()));
+}
+
 static void on_stats(const struct engine_answer *answer, void *userdata)
 {
 	_cleanup_free_ struct sample *sample = userdata;
 	_cleanup_json_ json_t *stats = engine_ok(answer) ? stats_parse(answer) : NULL;
 
 	if (stats)
-		usage_read_container(stats, &sample->instance->usage);
+		take_stats(sample, stats);
 	else if (answer->status != 404 && answer->status != 409) /* it has ended meanwhile */
 		note_error(sample->measurement, sample->instance->instance,
 			   engine_ok(answer) ? "the engine's statistics are invalid"
@@ -118,6 +130,7 @@ static void add_instance(struct machine_usage *answer, const struct control *con
 	instance->service = xstrdup(control->fact->service);
 	instance->slot = control->fact->slot;
 	instance->restarts = control->fact->restarts;
+	instance->daily_write_bytes = USAGE_UNKNOWN;
 	codec_init(&resource_use_schema, &instance->usage);
 	if (service_memory_limit(control->service) && control->agentd->engine->limits_memory)
 		instance->usage.memory_limit_bytes =
@@ -153,6 +166,7 @@ void usage_measure(struct agentd *agentd, const struct usage_request *request, u
 					     .until = boot_now_usec() + MEASURE_USEC };
 	codec_init(&machine_usage_schema, &measurement->answer);
 	add_machine(&measurement->answer, agentd->engine);
+	measurement->answer.history_budget_bytes = undo_jobs_budget_bytes(agentd);
 	if (measurement->for_copy)
 		measurement->answer.spare_bytes =
 			copy_group_measure(agentd->engine, CGROUP_ROOT).spare_bytes;

@@ -96,6 +96,8 @@ void usage_serve(struct bus_call *call, void *request, void *userdata);
 /* --- usage-read.c: both leave a value unchanged if it is not accounted for */
 /* Reads the engine's statistics of a container. */
 void usage_read_container(const json_t *stats, struct resource_use *usage);
+/* Returns `daily_write_bytes` for a container that has run for this long. */
+int64_t usage_read_daily_writes(const json_t *stats, uint64_t running_usec);
 /* Returns the bytes of the largest process in the engine's list, whose last column is the resident
  * size, or USAGE_UNKNOWN. */
 int64_t usage_read_processes(const json_t *top);

@@ -27,11 +27,21 @@ static bool names_copies(const struct head *head, const struct lineage *lineage)
 	return true;
 }
 
+static bool reads_earlier_state(const struct lineage *lineage)
+{
+	for (size_t i = 0; i < lineage->n_volumes; i++)
+		if (!lineage->volumes[i].snapshot)
+			return false;
+	return lineage->data_at != nullptr;
+}
+
 /* A snapshot that has begun since changes no data. */
 static enum phase_result judge(struct rollout *r, const struct head *head)
 {
 	const struct lineage *lineage = r->request->lineage;
 
+	if (head && reads_earlier_state(lineage))
+		return PHASE_DONE;
 	if (head && head->open &&
 	    !(r->phase == PHASE_RECHECK && operation_has(head->open->verb, TRAIT_ONLY_COPIES)))
 		return refuse(r, FAILURE_LEASE_HELD,
@@ -129,6 +139,7 @@ static enum phase_result poll_source(struct rollout *r)
 	head_free(r->origin);
 	r->origin = r->read.n_entries ? entry_head(&r->read.entries[0], NULL) : NULL;
 	if (r->phase == PHASE_ORIGIN && r->origin && r->origin->open && r->origin->open->yields &&
+	    !reads_earlier_state(r->request->lineage) &&
 	    r->now_usec - r->phase_usec < YIELD_WAIT_USEC) {
 		r->ops->ask_to_yield(r, r->origin->ns);
 		read_clear(&r->read); /* the next tick reads again */

@@ -47,7 +47,7 @@ static enum phase_result refused(struct rollout *r)
 			r,
 			"interrupting the scheduled refresh or heal, which continues afterwards");
 	r->repeating = true;
-	if (r->now_usec - r->phase_usec < REPEAT_USEC)
+	if (r->now_usec - r->phase_usec < (r->awaits_lease ? REPEAT_USEC : TICK_USEC))
 		return PHASE_WAIT;
 	r->phase_usec = r->now_usec;
 	r->lease.state = HELD_TAKING;

@@ -26,7 +26,9 @@ enum phase_result phase_close_start(struct rollout *r)
 				      now, nonce);
 	volumes_drop_unused(r, r->pending_head);
 	standbys_record(r, r->pending_head);
+	standbys_record_failure(r, r->pending_head);
 	freezes_record(r, r->pending_head);
+	r->pending_head->migrated = reruns_last_epoch(r);
 	/* Do not wait if the disk is full: the next opening entry also closes the deploy. */
 	rollout_append_head(r, r->pending_head, true);
 	return PHASE_WAIT;

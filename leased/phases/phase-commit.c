@@ -17,6 +17,7 @@ static enum phase_result append(struct rollout *r)
 		r->request->change ? change_head(r, now, nonce) : head_next(r, now, nonce);
 	head_remember(r->pending_head, r->head);
 	standbys_record(r, r->pending_head);
+	r->pending_head->migrated = reruns_last_epoch(r);
 	r->committing = true;
 	rollout_append_head(r, r->pending_head, false);
 	return PHASE_WAIT;

@@ -148,6 +148,9 @@ static enum phase_result check(struct rollout *r)
 				     "the namespace");
 	if (r->yielded && r->committed && r->phase == PHASE_SUPPLY)
 		return PHASE_DONE;
+	/* agentd finishes the trim of a standby by itself. */
+	if (r->gives_way && r->phase == PHASE_TRIM && r->entered)
+		return PHASE_DONE;
 	return r->renewed ? participants_renew(r) : PHASE_WAIT;
 }
 
@@ -218,6 +221,7 @@ void rollout_yield(struct rollout *r)
 {
 	if (!request_yields(r->request) || r->cancelled)
 		return;
+	r->gives_way = r->request->capture;
 	r->yielded = rollout_cancel(r, "another change, and its schedule will continue it") == 0 ||
 		     r->request->relocation;
 	r->ops->schedule(r);

@@ -104,11 +104,15 @@ static void ask_adoption(struct rollout *r, struct participant *p, enum subject_
 	struct volume_order order = { .volume = change->volumes[0],
 				      .generation = change->generation,
 				      .source = change_imports(r) ? NULL : change->source,
-				      .input = change_imports(r),
+				      .input = change_imports(r) && !change->moment,
+				      .moment = change_imports(r) ? change->moment : 0,
+				      .fits = r->adoption_fits,
 				      .driver = change_imports(r) ? change->driver : VOLUME_AUTO,
 				      .promote = r->adopts_in_place,
 				      .capture = change->snapshot };
 
+	if (order.moment && change->snapshot)
+		order.needed_bytes = room_for_copy(change->snapshot->bytes);
 	if (order.input && change->source && str_starts(change->source, RESTORATION_LABEL))
 		order.claim = CLAIM_RECOVERY;
 	if (order.promote)

@@ -362,6 +362,10 @@ static int choose_generation(struct rollout *r, const struct manifest *manifest,
 		return failure_set(why, FAILURE_REFUSED, listed->hint, "%s", listed->problem);
 	change->generation = next_generation(r);
 	r->adopted_driver = change_imports(r) ? change->driver : VOLUME_AUTO;
+	r->adoption_fits = change->moment && change->snapshot &&
+			   listed->free_bytes - listed->superseded_bytes >=
+				   room_for_copy(change->snapshot->bytes) +
+					   room_reserve(CLAIM_ORDINARY, listed->disk_bytes);
 	choose_in_place(r, listed);
 	find_ancestor(r);
 	return 0;

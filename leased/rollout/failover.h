@@ -37,6 +37,8 @@ const struct volume_copy *standbys_next(const struct participant *participant, c
 					size_t *cursor);
 /* Updates the machines with a standby in each record of `head`. */
 void standbys_record(const struct rollout *rollout, struct head *head);
+/* Sets `standby_failure` in the entry that closes a refresh. */
+void standbys_record_failure(const struct rollout *rollout, struct head *head);
 /* Refuses a plan that uses a recorded copy although a newer one exists. */
 enum phase_result standbys_check_ahead(struct rollout *rollout);
 

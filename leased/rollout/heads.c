@@ -97,6 +97,9 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 		 * commit. */
 		head->committed = (int64_t)head_committed(before, sequence);
 		head->facts = facts_before(rollout, before);
+		/* A deploy that was left open may have begun a migration. */
+		if (head->open && !operation_has(head->open->verb, TRAIT_ONLY_COPIES))
+			head->migrated = head->open->epoch;
 		open_deploy_free(steal(head->open));
 		free(steal(head->outcome));
 	}
@@ -112,6 +115,7 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->yields = request_yields(request);
 	open->failover = failover_volumes(request, before);
 	head->open = open;
+	head->routine = request_is_routine(request);
 	head->internal = safeguards_next_internal(before, request);
 	free(head->copy_of);
 	head->copy_of = xstrdup(safeguards_next_copy_of(before, request));
@@ -215,6 +219,9 @@ static void add_service(const struct rollout *rollout, struct head *head,
 				      before->may_fail);
 	}
 	reruns_record(rollout, wanted, before, service);
+	if (before)
+		service->replaced =
+			head_service_gone(before, service) ?: strv_copy(before->replaced);
 	if (!service->digest)
 		service->digest = xstrdup(head_idle_digest(rollout, wanted->name));
 	describe_image(rollout, service, before);

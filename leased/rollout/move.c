@@ -186,8 +186,13 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		capture.source = survey->generation;
 		capture.proof = move->evidence->proof;
 		capture.mark = (char *)move->mark;
+		capture.scheduled = request_yields(r->request);
+		if (r->request->capture && survey->standby)
+			capture.stamp =
+				(char *)pairs_get(&r->request->capture->stamps, order.volume);
 		order.capture = &capture;
 		order.keep = captures_keep(r, move);
+		order.migrated = survey->standby ? r->head->migrated : 0;
 	} else if (which == SIDE_TARGET) {
 		order.quota = volumes_quota(r, move->volume->name);
 		order.age = move->age;

@@ -80,3 +80,17 @@ void reruns_record(const struct rollout *r, const struct service *service,
 		next->unmigrated =
 			xstrdup(service->pre_deploy ? UNMIGRATED_PRE_DEPLOY : UNMIGRATED_ONCE);
 }
+
+int64_t reruns_last_epoch(const struct rollout *r)
+{
+	bool began = false;
+
+	for (size_t i = 0; i < r->n_runs; i++)
+		began |= r->runs[i]->sent;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		began |= c->service && c->service->once && candidate_is_new(c) && c->started;
+	}
+	return began ? r->lease.epoch : r->head->migrated;
+}

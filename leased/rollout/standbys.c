@@ -53,6 +53,24 @@ void standbys_record(const struct rollout *r, struct head *head)
 	}
 }
 
+/* A refresh that has given way to another change has not failed. */
+void standbys_record_failure(const struct rollout *r, struct head *head)
+{
+	const struct capture_request *capture = r->request->capture;
+
+	if (!capture || capture->kind != CAPTURE_STANDBY || r->cancelled)
+		return;
+	for (char **name = capture->volumes; *name; name++) {
+		struct head_volume *record = (struct head_volume *)head_volume(head, *name, NULL);
+
+		if (!record)
+			continue;
+		free(record->standby_failure);
+		record->standby_failure =
+			request_is_routine(r->request) ? xstrdup(r->failure.message) : NULL;
+	}
+}
+
 /* --- a store that has lost a failover */
 
 static enum phase_result refuse_ahead(struct rollout *r, const struct head_volume *record,

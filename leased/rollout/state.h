@@ -401,6 +401,8 @@ struct rollout {
 	bool copy_ended;	/* agentd has reported the end of a step of a copy */
 	int adopted_driver;	/* enum volume_driver of the copy that is adopted */
 	int64_t adopted_epoch; /* of the adopted snapshot, if the volume descends from it; else 0 */
+	bool gives_way;	       /* a refresh was asked to yield, perhaps too late to cancel it */
+	bool adoption_fits;    /* as `fits` in struct volume_order */
 	bool adopts_in_place;  /* that copy is a snapshot, which agentd promotes */
 	/* When the old instances were drained or frozen, had stopped, and the final pass began. */
 	uint64_t paused_usec, sealing_usec, transfer_usec;

@@ -185,7 +185,8 @@ char *renewal_reason(const struct placing *placing)
 		return xasprintf("volume %s gets the data of an old copy", row->name);
 	if (row->fill)
 		return xasprintf("volume %s gets the data of %s", row->name,
-				 row->fill->snapshot ? row->fill->snapshot : "another namespace");
+				 row->fill->snapshot ? fill_snapshot_text(row->fill)
+						     : "another namespace");
 	return xasprintf("volume %s is converted to the driver %s", row->name,
 			 volume_driver_names[row->driver]);
 }

@@ -3,8 +3,7 @@
 #include "ployzctl/core/core.h"
 
 const struct new_command new_commands[] = {
-	{ "run", "no-volumes" },
-	{ "run", "write-volumes" },
-	{ "scale", "accept-hidden-data" },
+	{ "branch", "at" },	    { "run", "no-volumes" },
+	{ "run", "write-volumes" }, { "scale", "accept-hidden-data" },
 	{ nullptr, nullptr },
 };

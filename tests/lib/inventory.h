@@ -55,6 +55,8 @@ static inline void scene_add_copy(struct scene_item *storage, struct inventory_i
 		.taken = word(words, "taken"),
 		.epoch = word_number(words, "epoch", 0),
 		.mark = word(words, "mark"),
+		.held = word(words, "held"),
+		.scheduled = word(words, "scheduled"),
 	};
 	if (storage->copy.deploy)
 		storage->capture.kind = CAPTURE_DEPLOY;

@@ -218,6 +218,7 @@ static struct agentd_config config_ = {
 	.bridge = (char *)"ployz0",
 	.publish_address = (char *)"127.0.0.1",
 	.image_budget = (char *)"10%",
+	.history_budget = (char *)"off",
 };
 
 static struct ifaddrs *interface_addresses;

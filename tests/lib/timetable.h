@@ -24,6 +24,7 @@ static inline void timetable_add_text(struct timetable *timetable, const char *t
 	schedule->times->every = (uint64_t)word_number(&words, "every", 15) * MINUTE_USEC;
 	schedule->on_outage = word(&words, "on-outage") ? 5000000 : 0;
 	schedule->paused = word(&words, "paused");
+	schedule->chosen = word(&words, "chosen");
 	strv_push(&schedule->namespaces, xstrdup(word(&words, "in") ?: EVERY_NAMESPACE));
 	if (!word(&words, "last"))
 		return;
@@ -34,7 +35,7 @@ static inline void timetable_add_text(struct timetable *timetable, const char *t
 	};
 }
 
-/* Takes schedules `NAME runs=WORD,… [every=MINUTES] [on-outage] [paused] [in=NAMESPACE]
+/* Takes schedules `NAME runs=WORD,… [every=MINUTES] [on-outage] [paused] [chosen] [in=NAMESPACE]
  * [last=running|succeeded]`, separated by semicolons. One without `runs` has been removed. The
  * caller clears the result. */
 static inline struct timetable timetable_parse(const char *text)

@@ -8,6 +8,8 @@
 #include "ployzctl/data/offsite/offsite.h"
 #include "ployzctl/dev/dev.h"
 
+static constexpr uint64_t LAST_MIDNIGHT_USEC = 4'294'944'000'000'000; /* in 2106 */
+
 static char *option(const struct command *command, const char *key)
 {
 	char *const *value = arguments_value(command, key);
@@ -46,7 +48,7 @@ static int parse_values(const char *verb, const struct command *command)
 
 	policy->ns = xstrdup(command->words[0]);
 	if (when)
-		since_parse(when, UINT32_MAX * 1000000ULL, &usec, &failure);
+		since_parse(when, LAST_MIDNIGHT_USEC - 1, &usec, &failure);
 	else if (streq(verb, "ns policy") && policy->ns)
 		policy_apply(&policy, command->words + 1, &failure);
 	else if (streq(verb, "offsite set") && option(command, "keep"))

@@ -40,6 +40,8 @@ struct schedule_record {
 	char *creator; /* the operator whose scopes the runs have; NULL for a job */
 	char *id;      /* differs from that of an earlier schedule with this name */
 	bool paused;
+	bool chosen;		     /* for `protect`: an operator has given the interval */
+	bool routine;		     /* see protection_is_routine() */
 	bool with_volumes;	     /* see schedule_command() */
 	char *branch;		     /* of a job: as from head_branch() */
 	int64_t first_revision;	     /* of a job: as in the head of its namespace */

@@ -42,6 +42,8 @@ static const struct codec_field instance_usage_fields[] = {
 	FIELD(struct instance_usage, service, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct instance_usage, slot, CODEC_INT),
 	FIELD(struct instance_usage, restarts, CODEC_INT),
+	MEASURED(struct instance_usage, daily_write_bytes,
+		 "to disks, at the average rate since its start"),
 	FIELD(struct instance_usage, usage, CODEC_STRUCT, .schema = &resource_use_schema),
 	FIELD_END,
 };
@@ -55,6 +57,8 @@ static const struct codec_field machine_usage_fields[] = {
 	MEASURED(struct machine_usage, disk_free_bytes, "free space on it"),
 	MEASURED(struct machine_usage, image_disk_bytes, "size of another one that has the images"),
 	MEASURED(struct machine_usage, image_disk_free_bytes, "free space on it"),
+	MEASURED(struct machine_usage, history_budget_bytes,
+		 "for the earlier states of its standbys"),
 	FIELD_LIST(struct machine_usage, instances, n_instances, CODEC_LIST,
 		   &instance_usage_schema),
 	FIELD(struct machine_usage, error, CODEC_STRING,

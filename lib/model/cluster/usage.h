@@ -25,6 +25,7 @@ struct resource_use {
 struct instance_usage {
 	char *instance, *ns, *service;
 	int64_t slot, restarts;
+	int64_t daily_write_bytes; /* to disks, at the average rate since its start */
 	struct resource_use usage;
 };
 struct machine_usage {
@@ -33,6 +34,7 @@ struct machine_usage {
 	int64_t spare_bytes; /* the memory that further copies may use */
 	int64_t disk_bytes, disk_free_bytes;
 	int64_t image_disk_bytes, image_disk_free_bytes; /* if the images are on another disk */
+	int64_t history_budget_bytes; /* for the earlier states of its standbys */
 	struct instance_usage *instances;
 	size_t n_instances;
 	char *error; /* why an instance was not measured, or NULL */

@@ -218,6 +218,8 @@ static const struct codec_field volume_change_fields[] = {
 	      .note = "engine volume whose data is adopted, or the origin of an archive"),
 	FIELD(struct volume_change, snapshot, CODEC_POINTER, .schema = &capture_schema,
 	      .note = "an import keeps the data as this snapshot, and commits nothing"),
+	FIELD(struct volume_change, moment, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "an import rebuilds the earlier state with this generation"),
 	FIELD(struct volume_change, driver, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = volume_driver_names, .note = "of the copy that an import makes"),
 	FIELD_END,
@@ -242,6 +244,10 @@ static const struct codec_field capture_request_fields[] = {
 	      .note = "it ends when another change needs the namespace"),
 	FIELD(struct capture_request, rate, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "bytes per second while the services run; absent: unlimited"),
+	FIELD(struct capture_request, routine, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it is the due refresh of a schedule, and leaves few traces"),
+	FIELD(struct capture_request, stamps, CODEC_PAIRS, .flags = CODEC_OMIT,
+	      .note = "for a standby: the stamp of each volume before this request"),
 	FIELD_END,
 };
 const struct codec_schema capture_request_schema = SCHEMA(capture_request);

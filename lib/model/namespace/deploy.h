@@ -123,7 +123,7 @@ struct deploy {
 	size_t n_starts;
 	struct error *failure;
 	bool oom_killed; /* it has failed after the kernel had killed one of its processes */
-	char *at; /* when this record was written */
+	char *at;	 /* when this record was written */
 };
 DEFINE_MODEL(deploy);
 /* Empties the list of effects and clears `effects_known`. */
@@ -139,7 +139,8 @@ struct volume_change {
 	/* adopt: engine volume whose data is copied; import: names the archive; may be NULL */
 	char *source;
 	struct capture *snapshot; /* import: the data becomes this snapshot, without a commit */
-	int driver;		  /* import: enum volume_driver; VOLUME_AUTO: a plain directory */
+	int64_t moment; /* import: the generation of an earlier state, in place of an archive */
+	int driver;	/* import: enum volume_driver; VOLUME_AUTO: a plain directory */
 };
 DEFINE_MODEL(volume_change);
 /* Snapshots of several volumes at one instant. */
@@ -147,13 +148,15 @@ struct capture_request {
 	char **volumes;
 	int kind; /* enum capture_kind */
 	char *name;
-	char *machine;	    /* for a standby: the machine that gets it */
-	struct pairs sites; /* for an export: volume → machine that gets it, if not its own */
-	char **marked;	    /* for the export of a backup: the volumes that get its mark */
-	char **standbys;    /* those of `sites` whose copy becomes the volume's standby */
-	bool backup;	    /* the export is that of a backup */
-	int64_t rate;	    /* as in struct relocation */
-	bool yields;	    /* it ends when another change needs the namespace */
+	char *machine;	     /* for a standby: the machine that gets it */
+	struct pairs sites;  /* for an export: volume → machine that gets it, if not its own */
+	char **marked;	     /* for the export of a backup: the volumes that get its mark */
+	char **standbys;     /* those of `sites` whose copy becomes the volume's standby */
+	bool backup;	     /* the export is that of a backup */
+	int64_t rate;	     /* as in struct relocation */
+	bool yields;	     /* it ends when another change needs the namespace */
+	bool routine;	     /* it is the due refresh of a schedule, and leaves few traces */
+	struct pairs stamps; /* for a standby: volume → its stamp before this request */
 };
 DEFINE_MODEL(capture_request);
 

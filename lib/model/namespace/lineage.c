@@ -3,6 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/namespace/branch-env.h"
+#include "lib/model/namespace/volume.h"
 
 static const struct codec_field fill_fields[] = {
 	FIELD(struct fill, volume, CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -36,6 +37,8 @@ static const struct codec_field lineage_fields[] = {
 	      .note = "the branch has variables of its own"),
 	FIELD_LIST(struct lineage, volumes, n_volumes, CODEC_LIST, &fill_schema,
 		   .note = "the volumes that were copied"),
+	FIELD(struct lineage, data_at, CODEC_STRING, .max = 40,
+	      .note = "the time of its data, if that is an earlier state"),
 	FIELD(struct lineage, deploy, CODEC_STRING),
 	FIELD_KEY(struct lineage, operator_, "operator", CODEC_STRING),
 	FIELD(struct lineage, at, CODEC_STRING, .note = "when the data was copied"),
@@ -192,4 +195,11 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 	}
 	lineage_protect(lineage, manifest, 0);
 	return omitted;
+}
+
+/* Until an earlier state is rebuilt, its fill names the standby. */
+const char *fill_snapshot_text(const struct fill *fill)
+{
+	return fill->temporary && streq(fill->snapshot, STANDBY_NAME) ? "an earlier state"
+								      : fill->snapshot;
 }

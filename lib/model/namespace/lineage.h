@@ -19,6 +19,8 @@ struct fill {
 	int64_t epoch;	/* of the data, if that is older than the snapshot; otherwise 0 */
 };
 DEFINE_MODEL(fill);
+/* Completes "the data of" for a fill that has a `snapshot`. */
+const char *fill_snapshot_text(const struct fill *fill);
 
 #define SECRET_BRANCH_AUTH "branch-auth"
 #define EXPIRE_MAX_USEC (3650LL * 24 * 3600 * 1000000)
@@ -37,6 +39,7 @@ struct lineage {
 	char *deploy;
 	char *operator_;
 	char *at;	 /* RFC 3339 */
+	char *data_at;	 /* with --at: the time of its data; RFC 3339 */
 	bool internal;	 /* its containers reach only each other */
 	bool auth;	 /* its routes ask for the passwords in SECRET_BRANCH_AUTH */
 	bool tls;	 /* its routes have `tls: auto` */

@@ -69,6 +69,8 @@ static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, unmigrated, CODEC_STRING,
 	      .note = "pre_deploy or once, if a failover has not been able to repeat that "
 		      "migration"),
+	FIELD(struct head_service, replaced, CODEC_STRV,
+	      .note = "the instances that were last replaced or removed"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -166,6 +168,8 @@ static const struct codec_field head_volume_fields[] = {
 	PAUSE_FIELD(struct head_volume, pause_budget, "as in that manifest"),
 	FIELD(struct head_volume, standby_pause, CODEC_POINTER, .schema = &volume_pause_schema,
 	      .note = "the freeze for the last refresh of its standby"),
+	FIELD(struct head_volume, standby_failure, CODEC_STRING,
+	      .note = "why the last of the frequent refreshes has failed"),
 	FIELD(struct head_volume, backup_pause, CODEC_POINTER, .schema = &volume_pause_schema,
 	      .note = "the freeze for its last backup, if that was refused"),
 	FIELD_END,
@@ -256,6 +260,10 @@ static const struct codec_field head_fields[] = {
 	      .note = "the source of a removed or failed branch that has had this name"),
 	FIELD(struct head, first_revision, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "the revision that has used the name again after a removal"),
+	FIELD(struct head, routine, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the entry opens or closes one of the frequent refreshes"),
+	FIELD(struct head, migrated, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "epoch of the last deploy that has begun a migration"),
 	FIELD(struct head, former_branch, CODEC_STRING,
 	      .note = "the deploy that made a removed branch to which a rollback has returned"),
 	FIELD(struct head, restored, CODEC_STRING,
@@ -545,4 +553,19 @@ void head_take_routes(struct head *head, const struct manifest *manifest)
 	for (size_t i = 0; i < manifest->grants.count; i++)
 		codec_copy_into(&grant_schema, array_add(head->grants, head->n_grants),
 				&manifest->grants.items[i]);
+}
+
+char **head_service_gone(const struct head_service *before, const struct head_service *after)
+{
+	char **ids = nullptr;
+
+	for (size_t i = 0; i < before->n_slots; i++) {
+		bool stays = false;
+
+		for (size_t j = 0; after && !stays && j < after->n_slots; j++)
+			stays = streq(before->slots[i].instance, after->slots[j].instance);
+		if (!stays)
+			strv_push(&ids, xstrdup(before->slots[i].instance));
+	}
+	return ids;
 }

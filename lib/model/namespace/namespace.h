@@ -52,6 +52,8 @@ struct head_service {
 	/* The key, `pre_deploy` or `once`, of a migration that a failover had to repeat, and that
 	 * has not succeeded since; otherwise NULL. */
 	char *unmigrated;
+	char **replaced; /* the instances that were last replaced or removed; the log may drop them
+			  */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {
@@ -116,6 +118,7 @@ struct head_volume {
 	bool unsaved;	 /* the last manifest that named it had `backup: false` */
 	uint64_t max_pause, pause_budget;   /* as in that manifest */
 	struct volume_pause *standby_pause; /* NULL: not known */
+	char *standby_failure;		    /* why the last routine refresh has failed, or NULL */
 	struct volume_pause *backup_pause;  /* NULL unless it was refused */
 };
 struct open_deploy {
@@ -186,6 +189,7 @@ struct head {
 	/* The last revision that has followed one without services and is no rollback; 0: none. It
 	 * distinguishes a namespace from a removed one with its name. */
 	int64_t first_revision;
+	int64_t migrated; /* epoch of the last deploy that has begun a migration; 0: none */
 	/* Set by a rollback to a revision of a removed branch: the deploy that made that branch. */
 	char *former_branch;
 	/* It is empty after `ns rm` without --volumes, and keeps its images for a rollback. */
@@ -206,6 +210,7 @@ struct head {
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;
 	struct open_deploy *open; /* NULL: none */
+	bool routine;		  /* the entry opens or closes a routine refresh */
 	char *outcome;		  /* outcome of the deploy that this entry closes, if any */
 };
 #define NOTE_HASHES_MAX 1024
@@ -230,6 +235,9 @@ bool head_is_rehearsal(const struct head *head);
 const char *head_branch(const struct head *head);
 /* Returns the head's own revision, which borrows its strings. */
 struct head_revision head_own_revision(const struct head *head);
+/* Returns the instances of `before` that `after`, which may be NULL, lacks; or NULL. The caller
+ * owns the result. */
+char **head_service_gone(const struct head_service *before, const struct head_service *after);
 /* Adds the revisions that `entry` knows to head->earlier, which keeps HEAD_EARLIER_MAX. It drops
  * first those of a restart, a heal or a scheduled scale, and then the oldest. */
 void head_remember(struct head *head, const struct head *entry);

@@ -74,3 +74,9 @@ bool request_yields(const struct deploy_request *request)
 	       ((request->capture && request->capture->yields) ||
 		(request->relocation && request->relocation->yields));
 }
+
+bool request_is_routine(const struct deploy_request *request)
+{
+	return request->capture && request->capture->routine && request_yields(request) &&
+	       request->capture->kind == CAPTURE_STANDBY;
+}

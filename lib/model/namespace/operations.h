@@ -94,5 +94,7 @@ void operation_adapt_record(const char *verb, struct deploy *record);
 const char *relocation_verb(const struct relocation *relocation);
 /* Whether the rollout ends when another change needs the namespace. */
 bool request_yields(const struct deploy_request *request);
+/* Whether it is one of the frequent refreshes, which store no record and log only a failure. */
+bool request_is_routine(const struct deploy_request *request);
 
 #endif

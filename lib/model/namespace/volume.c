@@ -6,6 +6,7 @@
 #include "lib/base/previous-release.h"
 #include "lib/base/str.h"
 #include "lib/model/namespace/takeover.h"
+#include "lib/model/namespace/timeline.h"
 
 const char *const room_claim_names[] = { "ordinary", "spare", "recovery", NULL };
 const char *const copy_state_names[] = {
@@ -64,6 +65,11 @@ static const struct codec_field capture_fields[] = {
 	COUNT(struct capture, inodes, "its inodes"),
 	FIELD(struct capture, held, CODEC_STRING, .max = 40,
 	      .note = "until when a standby stays whose volume has lost most of its data"),
+	FLAG(struct capture, rebuilt,
+	     "it is an earlier state for one command, and goes after a day"),
+	FLAG(struct capture, scheduled, "a schedule has taken it"),
+	FIELD(struct capture, stamp, CODEC_STRING, .max = 64,
+	      .note = "the stamp of a standby's volume before the refresh"),
 	FIELD_END,
 };
 const struct codec_schema capture_schema = SCHEMA(capture);
@@ -145,6 +151,11 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, service, CODEC_NAME,
 	      .note = "set for the data in an image's VOLUME"),
 	FIELD(struct volume_copy, target, CODEC_STRING, .note = "path of that VOLUME"),
+	FIELD(struct volume_copy, stamp, CODEC_STRING, .max = 64,
+	      .note = "stays the same while nothing is written"),
+	FIELD(struct volume_copy, stamped, CODEC_STRING, .max = 40,
+	      .note = "when it had that stamp"),
+	FLAG(struct volume_copy, exported, "a backup or an export reads it"),
 	FIELD_END,
 };
 const struct codec_schema volume_copy_schema = SCHEMA(volume_copy);
@@ -154,6 +165,8 @@ static const struct codec_field volume_list_fields[] = {
 	FIELD(struct volume_list, volumes, CODEC_STRV, .note = "absent: all"),
 	FIELD(struct volume_list, measure, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "count the bytes and files of each copy"),
+	FLAG(struct volume_list, timelines, "also list the earlier states"),
+	FLAG(struct volume_list, stamps, "also report the stamps of the guarded copies"),
 	FIELD(struct volume_list, takeover, CODEC_POINTER, .schema = &takeover_schema,
 	      .note = "also check and measure its sources"),
 	FIELD_END,
@@ -164,6 +177,7 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD_LIST(struct volume_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema),
 	FIELD_LIST(struct volume_listed, image_data, n_image_data, CODEC_LIST, &volume_copy_schema),
 	FIELD_LIST(struct volume_listed, sources, n_sources, CODEC_LIST, &volume_copy_schema),
+	FIELD_LIST(struct volume_listed, timelines, n_timelines, CODEC_LIST, &timeline_schema),
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
 	FIELD(struct volume_listed, superseded_bytes, CODEC_INT, .flags = CODEC_OMIT,
@@ -234,6 +248,8 @@ static const struct codec_field volume_order_fields[] = {
 	      .note = "for guard: the site of the capture; /offsite only leaves the mark"),
 	FIELD(struct volume_order, capture, CODEC_POINTER, .schema = &capture_schema,
 	      .note = "the copy becomes a snapshot"),
+	COUNT(struct volume_order, moment, "for adopt: the generation of the state to rebuild"),
+	COUNT(struct volume_order, migrated, "for keep: the epoch of the last migration"),
 	FIELD(struct volume_order, keep, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for trim: how many snapshots of that kind stay"),
 	FIELD(struct volume_order, oldest, CODEC_INT, .flags = CODEC_OMIT,
@@ -259,6 +275,7 @@ static const struct codec_field ticket_fields[] = {
 	FIELD(struct ticket, continues, CODEC_NAME,
 	      .note = "the deploy whose standby the target has taken over unchanged"),
 	FLAG(struct ticket, exported, "a backup reads the standby, so its audit must be recent"),
+	FIELD(struct ticket, seed, CODEC_STRING, .max = 16, .note = "for the source's new sums"),
 	FIELD_END,
 };
 
@@ -345,6 +362,8 @@ static const struct codec_field volume_step_fields[] = {
 	FLAG(struct volume_step, trusted, "the pass has left blocks unread"),
 	FIELD(struct volume_step, missed, CODEC_STRING,
 	      .note = "a file with a change that the tracker has missed"),
+	FIELD(struct volume_step, damaged, CODEC_STRING,
+	      .note = "an undo file that cannot be read, or has no room"),
 	COUNT(struct volume_step, audited, "when a clean audit began, in µs since the epoch"),
 	FIELD(struct volume_step, seed, CODEC_STRING, .max = 16, .note = "of the sums"),
 	FIELD_END,
@@ -358,6 +377,16 @@ static const struct codec_field volume_accept_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema volume_accept_schema = SCHEMA(volume_accept);
+
+static const struct codec_field volume_renew_fields[] = {
+	FIELD_KEY(struct volume_renew, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	COPY_FIELDS(struct volume_renew),
+	FIELD(struct volume_renew, stamp, CODEC_STRING, .flags = CODEC_REQUIRED, .max = 64),
+	FIELD(struct volume_renew, stamped, CODEC_STRING, .flags = CODEC_REQUIRED, .max = 40,
+	      .note = "when the volume had that stamp"),
+	FIELD_END,
+};
+const struct codec_schema volume_renew_schema = SCHEMA(volume_renew);
 
 static const struct codec_field volume_shown_fields[] = {
 	FIELD(struct volume_shown, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
@@ -494,4 +523,11 @@ int volume_copy_check_unused(const struct volume_copy *copy, const struct head *
 			 copy->ns, copy->users[0]);
 	return failure_set(why, FAILURE_REFUSED, hint, "container %s mounts it on machine %s",
 			   copy->users[0], machine);
+}
+
+bool stamp_matches(const struct volume_copy *copy, const char *stamp)
+{
+	return stamp && copy->state == COPY_KEPT && copy->capture &&
+	       copy->capture->kind == CAPTURE_STANDBY && !copy->capture->written &&
+	       !copy->capture->held && streq(copy->capture->stamp, stamp);
 }

@@ -55,6 +55,9 @@ struct capture {
 	/* For a standby whose volume has since lost most of its data: when it is deleted; RFC 3339.
 	 */
 	char *held;
+	bool rebuilt;	/* it is an earlier state that one command needs, and goes after a day */
+	bool scheduled; /* a schedule has taken it */
+	char *stamp;	/* for a standby: its volume's stamp before the refresh, or NULL */
 };
 /* The last write of its volume that a copy has. */
 struct data_age {
@@ -104,6 +107,9 @@ struct volume_copy {
 	int64_t read_ms;  /* time to read the files that have changed in the last minute */
 	enum tracking tracking; /* known if it is measured */
 	char *error;		/* why it cannot be measured or moved, or NULL */
+	char *stamp;		/* see ployz-volume/stamp.c; NULL: it is being written */
+	char *stamped;		/* when it had that stamp; RFC 3339 */
+	bool exported;		/* a backup or an export reads it */
 	bool absent;		/* only its state is left; the engine has no such volume */
 	char *service; /* for the data in an image's VOLUME: its service, and its path there */
 	char *target;
@@ -114,6 +120,8 @@ struct volume_list {
 	char *ns;	/* NULL: all namespaces */
 	char **volumes; /* NULL: all volumes */
 	bool measure;
+	bool timelines;
+	bool stamps; /* of the live copies that are guarded; the answer may have `measuring` */
 	struct takeover *takeover; /* its sources are measured too; may be NULL */
 };
 struct volume_listed {
@@ -125,6 +133,8 @@ struct volume_listed {
 	size_t n_image_data;
 	struct volume_copy *sources; /* of the takeover; an older agentd has none */
 	size_t n_sources;
+	struct timeline *timelines; /* see timeline.h */
+	size_t n_timelines;
 	bool measuring;
 	int64_t free_bytes;	  /* space for new volumes; -1: unknown */
 	int64_t superseded_bytes; /* the part of it that is free only once superseded standbys are
@@ -169,6 +179,8 @@ struct volume_order {
 	uint64_t max_pause;	     /* for freeze: µs; 0: FREEZE_USEC */
 	bool create;		     /* for provide: it may not exist yet */
 	bool input;		     /* for adopt: the data is an archive from the operator */
+	int64_t moment;		     /* for adopt: the generation of an earlier state; 0: none */
+	int64_t migrated;	     /* for keep: as in struct head */
 	bool promote;		     /* for adopt: the copy is a snapshot, and becomes the volume */
 	struct capture *capture;     /* the copy becomes a snapshot */
 	struct data_age *age;	     /* of its data; NULL: not known */
@@ -191,6 +203,7 @@ struct ticket {
 	bool keeps;	 /* a later refresh may continue from the state of these passes */
 	char *continues; /* the deploy whose standby the target has taken over unchanged, or NULL */
 	bool exported;	 /* as in struct volume_order */
+	char *seed; /* for new sums, so that they compare with those of the last standby; or NULL */
 };
 /* How far a pass has come that captures one instant of a volume in a short freeze. */
 enum pass_stage {
@@ -259,8 +272,9 @@ struct volume_step {
 	enum pass_stage stage;	/* send with an instant; this field and the next */
 	int64_t pause_ms;
 	/* Only ployz-volume sends the remaining fields. */
-	bool trusted; /* send: it has left blocks unread because of the tracker */
-	char *missed; /* send: a file with a change that the tracker has missed, or NULL */
+	bool trusted;  /* send: it has left blocks unread because of the tracker */
+	char *missed;  /* send: a file with a change that the tracker has missed, or NULL */
+	char *damaged; /* an undo file that cannot be read, or NULL */
 	/* send, swap: when the clean audit began that has now ended; µs since the epoch, or 0. */
 	int64_t audited;
 	char *seed; /* digest: of the sums, in hexadecimal, or NULL */
@@ -290,6 +304,13 @@ struct volume_accept {
 	char *volume;
 	int64_t generation;
 	int64_t backup; /* its epoch */
+};
+/* agentd.volume.renew: records that a standby's volume still had its stamp at a later time. */
+struct volume_renew {
+	char *ns;
+	char *volume;
+	int64_t generation;
+	char *stamp, *stamped; /* as in struct volume_copy */
 };
 /* agentd.volume.export and import. The answer has a ticket until the client has connected. */
 struct volume_archive {
@@ -341,6 +362,7 @@ DEFINE_MODEL(volume_step);
 DEFINE_MODEL(volume_shown);
 DEFINE_MODEL(volume_remove);
 DEFINE_MODEL(volume_accept);
+DEFINE_MODEL(volume_renew);
 DEFINE_MODEL(volume_archive);
 DEFINE_MODEL(volume_move);
 
@@ -351,6 +373,9 @@ const struct volume_copy *volume_listed_find(const struct volume_listed *listed,
 struct data_age *data_age_new(int64_t epoch, const char *time);
 /* Whether the copy, which may be NULL, has all its data. */
 bool volume_copy_is_complete(const struct volume_copy *copy);
+/* Whether the copy is an unchanged standby whose volume had this stamp, which may be NULL, before
+ * the refresh. */
+bool stamp_matches(const struct volume_copy *copy, const char *stamp);
 /* Returns a text that names the recorded copy, and differs after a move or a restore, and for a
  * later volume of that name. The caller owns it. */
 char *volume_record_key(const char *ns, const struct head_volume *record);

@@ -185,6 +185,11 @@ char **move_notes(const struct move_survey *survey)
 				    copy->state == COPY_KEPT ? "there is no room for another copy"
 							     : "an earlier attempt has begun that",
 				    survey->to));
+	if (survey->in_place && is_standby(copy))
+		strv_push(&lines,
+			  xasprintf("warning: the earlier states of volume %s/%s on machine %s "
+				    "are lost, because they are rebuilt from that standby",
+				    survey->ns, survey->volume, survey->to));
 	if (copy->capture->written)
 		strv_push(&lines, xasprintf("warning: an earlier attempt has started a container "
 					    "on %s of volume %s/%s, which may have changed it",
@@ -449,6 +454,18 @@ bool move_refreshes(const struct move_survey *survey)
 	return false;
 }
 
+static bool is_backup_reading(const struct move_survey *survey)
+{
+	for (size_t i = 0; i < survey->target->n_copies; i++) {
+		const struct volume_copy *copy = &survey->target->copies[i];
+
+		if (copy->exported && is_standby(copy) && streq(copy->ns, survey->ns) &&
+		    streq(copy->volume, survey->volume))
+			return true;
+	}
+	return false;
+}
+
 static int refuse_space(const struct move_survey *surveys, size_t count,
 			const struct move_survey *survey, struct failure *failure)
 {
@@ -464,6 +481,12 @@ static int refuse_space(const struct move_survey *surveys, size_t count,
 				     move_room(survey) >= needed ? beside : "",
 				     survey->role == ROLE_MOVE ? "move" : "copy", needs);
 
+	if (move_refreshes(survey) && is_backup_reading(survey))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "wait for its end, or free space there",
+				   "cannot refresh the standby of volume %s/%s: a backup reads an "
+				   "earlier one, and on machine %s, %s",
+				   survey->ns, survey->volume, survey->to, reason);
 	if (move_refreshes(survey))
 		return failure_set(failure, FAILURE_REFUSED,
 				   "free space there, or choose another machine with --on MACHINE",

@@ -15,3 +15,9 @@ bool protection_includes(const struct schedule_record *schedule)
 		return streq(command, PROTECT_HEAL_COMMAND);
 	return streq(schedule->name, PROTECT_STANDBY) && streq(command, PROTECT_STANDBY_COMMAND);
 }
+
+bool protection_is_routine(const struct schedule_record *schedule)
+{
+	return schedule && streq(schedule->name, PROTECT_STANDBY) &&
+	       protection_includes(schedule) && schedule->routine;
+}

@@ -10,5 +10,8 @@
 
 /* Whether the schedule runs with the scopes that it has declared, whatever its creator has now. */
 bool protection_includes(const struct schedule_record *schedule);
+/* Whether its due runs only submit the refreshes, which leave few traces. `schedule` may be NULL.
+ */
+bool protection_is_routine(const struct schedule_record *schedule);
 
 #endif

@@ -25,6 +25,11 @@ const char *const job_kind_names[] = {
 	[JOB_SYNC] = "sync",
 	[JOB_TRACK] = "track",
 	[JOB_AUDIT] = "audit",
+	[JOB_STAMP] = "stamp",
+	[JOB_UNDO_MAKE] = "undo-make",
+	[JOB_UNDO_MERGE] = "undo-merge",
+	[JOB_UNDO_TIDY] = "undo-tidy",
+	[JOB_REBUILD] = "rebuild",
 	[JOB_SUBVOLUME] = "subvolume",
 	[JOB_SNAPSHOT] = "snapshot",
 	[JOB_DESTROY] = "destroy",
@@ -63,6 +68,11 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, tracked, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, instant, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, seed, CODEC_STRING, .max = 16),
+	FIELD(struct volume_job, stamp, CODEC_STRING, .max = 64),
+	FIELD(struct volume_job, output, CODEC_STRING, .max = 60),
+	FIELD(struct volume_job, undos, CODEC_STRV),
+	FIELD(struct volume_job, source_listing, CODEC_STRING, .max = 200),
+	FIELD(struct volume_job, pooled, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema volume_job_schema = SCHEMA(volume_job);

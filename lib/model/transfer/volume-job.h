@@ -59,6 +59,15 @@ enum job_kind {
 	 * those of the listing `name` if that is set. It continues an audit that was interrupted.
 	 */
 	JOB_AUDIT,
+	/* Reports a stamp as its digest, unless the volume is being written. `name` is the boot. */
+	JOB_STAMP,
+	/* In the next four, `name` identifies the volume whose undo files are meant. The first
+	 * writes the one that leads from `source` to `path`, and the second one that replaces
+	 * `undos`. Both report its size. */
+	JOB_UNDO_MAKE,
+	JOB_UNDO_MERGE,
+	JOB_UNDO_TIDY, /* removes all but `undos` */
+	JOB_REBUILD,   /* fills `path` from `source` and `undos`, and ends like JOB_DIGEST */
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
@@ -101,11 +110,19 @@ struct volume_job {
 	bool tracked;	/* as in struct volume_send; a receiver also spares its disk */
 	/* JOB_SEND: it tries to capture an instant. JOB_DIGEST: it reports that instant. */
 	bool instant;
-	char *seed; /* JOB_DIGEST: it reads every file again, and hashes with this seed; or NULL */
+	/* JOB_DIGEST reads every file again with this seed, and JOB_SEND begins new sums with it.
+	 */
+	char *seed;
+	char *stamp;	      /* JOB_STAMP: the last one that was reported, or NULL */
+	char *output;	      /* the name of a new undo file, whose limit is `quota` */
+	char **undos;	      /* the names of undo files; the newest is first */
+	char *source_listing; /* JOB_UNDO_MAKE: the listing of `source`; both may be NULL */
+	bool pooled;	      /* JOB_UNDO_MAKE: both are subvolumes of the pool */
 };
 /* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
  */
 #define STREAM_PASSES_PREFIX ".passes."
+#define UNDO_DIRECTORY "undo.%s" /* in the state directory of the helper, for a `name` */
 DEFINE_MODEL(volume_job);
 
 #endif

@@ -188,7 +188,8 @@ static void show_head(const struct workload *workload, const struct head *head, 
 	if (head->lineage)
 		show_lineage(head->lineage);
 	if (head->internal)
-		terminal_line(stdout, "internal   since its restore; its containers reach only each other");
+		terminal_line(stdout,
+			      "internal   since its restore; its containers reach only each other");
 	if (head->open)
 		terminal_line(stdout,
 			      "open       %s %s by %s on machine %s since %s; run `ployzctl deploy "
@@ -243,8 +244,8 @@ static void add_revision(struct table *table, const struct ns_revision *item)
 		return;
 	}
 	sequence = xasprintf("%llu", (unsigned long long)head_committed(head, item->sequence));
-	services = xasprintf("%zu", head->n_services);
-	slots = xasprintf("%zu", slot_count(head));
+	services = item->is_abridged ? NULL : xasprintf("%zu", head->n_services);
+	slots = item->is_abridged ? NULL : xasprintf("%zu", slot_count(head));
 	table_row(table, number, sequence, head->at, item->verb, head->operator_, head->from,
 		  services, slots, item->deploy, terminal_literal(head->why));
 }

@@ -74,7 +74,8 @@ static void print_standby(const struct standby_site *site, enum off_fate fate)
 {
 	if (fate == OFF_DELETED)
 		terminal_line(stderr,
-			      "to delete: any standby of volume %s/%s, also one that you have "
+			      "to delete: any standby of volume %s/%s with its earlier states, "
+			      "also one that you have "
 			      "made, if the volume is intact",
 			      site->ns, site->volume);
 	else if (fate == OFF_KEPT)

@@ -25,7 +25,7 @@ static const struct config_row rows[] = {
 	       "remove the two schedules, and delete their standbys"),
 	OPTION_YES(""),
 	OPTION("every", CONFIG_DURATION, every, "DURATION",
-	       "interval of the standbys' refresh; at first, 15m"),
+	       "interval of the standbys' refresh; by default, 30s"),
 	OPTION("offsite", CONFIG_STRING, offsite, "REPOSITORY",
 	       "also back up the cluster there, now and every night"),
 	OPTION("env-file", CONFIG_STRING, env_file, "FILE", "with --offsite: as for `offsite set`"),
@@ -51,8 +51,9 @@ static int check_options(const struct protect_options *options)
 		error = "--env-file, --ssh-key and --recovery-file need --offsite";
 	else if (options->format && !options->webhook)
 		error = "--format needs --webhook";
-	else if (options->every % EVERY_MIN_USEC || options->every > 7 * 24 * 60 * EVERY_MIN_USEC)
-		error = "--every needs whole minutes, and at most 7d";
+	else if ((options->every % EVERY_MIN_USEC && options->every != PROTECT_STANDBY_USEC) ||
+		 options->every > 7 * 24 * 60 * EVERY_MIN_USEC)
+		error = "--every needs 30s or whole minutes, and at most 7d";
 	if (!error)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "run `ployzctl protect --help`",
@@ -77,6 +78,7 @@ static void print_costs(const struct protect_state *state, uint64_t every_usec)
 	terminal_line(
 		stderr,
 		"  a volume that needs more than about 3 s in 15 min is refreshed less often");
+	traffic_print(state, every_usec);
 	terminal_line(stderr,
 		      "  after a boot, a service with a standby waits until the store answers");
 	for (size_t i = 0; i < state->sites.count; i++) {
@@ -107,18 +109,17 @@ static void print_all_costs(const struct protect_state *state, const struct sche
 		print_costs(state, choice->standby_usec);
 }
 
-static int add_schedule(struct ployzctl *ctl, const char *name, const char *command,
-			uint64_t every_usec, uint64_t outage_usec)
+/* `terms` has the name and the flags of the schedule. */
+static int add_schedule(struct ployzctl *ctl, struct schedule_record terms, const char *command,
+			uint64_t every_usec)
 {
 	_cleanup_(schedule_record_freep) struct schedule_record *wanted =
-		codec_new(&schedule_record_schema);
+		codec_copy(&schedule_record_schema, &terms);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 
-	wanted->name = xstrdup(name);
 	wanted->times = codec_copy(&times_schema, &(struct times){ .every = every_usec });
 	wanted->timeout = RUN_LIMIT_USEC;
-	wanted->on_outage = outage_usec;
 	wanted->command = strv_split(command, " ");
 	code = schedulable_resolve(ctl, wanted, &(struct schedulable_names){ .targets = NULL });
 	if (!code &&
@@ -129,12 +130,17 @@ static int add_schedule(struct ployzctl *ctl, const char *name, const char *comm
 
 static int confirm(const struct protect_state *state, const struct schedule_choice *choice)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 
 	if (choice->conflict)
 		return session_refuse(FAILURE_REFUSED, "leave out --every, or remove that schedule",
 				      "cannot set the interval: schedule %s refreshes the standbys",
 				      choice->conflict);
+	if (choice->is_chosen && choice->standby_usec == PROTECT_STANDBY_USEC &&
+	    novelty_check_members(state->status.ctl, "refresh the standbys every 30 s", &failure) <
+		    0)
+		return await_report(state->status.ctl, &failure);
 	if (!choice->adds_heal && !choice->standby_usec)
 		return 0;
 	if (screen_is_brief(state->status.ctl))
@@ -152,13 +158,19 @@ static int add_schedules(struct ployzctl *ctl, const struct schedule_choice *cho
 	int code = 0;
 
 	if (choice->adds_heal)
-		code = add_schedule(ctl, PROTECT_HEAL, PROTECT_HEAL_COMMAND, PROTECT_EVERY_USEC,
-				    OUTAGE_USEC);
+		code = add_schedule(ctl,
+				    (struct schedule_record){ .name = (char *)PROTECT_HEAL,
+							      .on_outage = OUTAGE_USEC },
+				    PROTECT_HEAL_COMMAND, PROTECT_EVERY_USEC);
 	if (!code && choice->removes_standby)
 		code = protect_remove_schedule(ctl, PROTECT_STANDBY);
 	if (code || !choice->standby_usec)
 		return code;
-	return add_schedule(ctl, PROTECT_STANDBY, PROTECT_STANDBY_COMMAND, choice->standby_usec, 0);
+	return add_schedule(ctl,
+			    (struct schedule_record){ .name = (char *)PROTECT_STANDBY,
+						      .chosen = choice->is_chosen,
+						      .routine = choice->is_routine },
+			    PROTECT_STANDBY_COMMAND, choice->standby_usec);
 }
 
 /* --- the backup and the alert, through their own verbs */

@@ -9,7 +9,9 @@
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 
+/* Of `heal`, and of the standbys until all members can refresh them frequently. */
 #define PROTECT_EVERY_USEC (15 * 60000000ULL)
+constexpr uint64_t PROTECT_STANDBY_USEC = 30'000'000;
 
 /* The int functions return 0, or an exit code after printing an error. */
 
@@ -27,6 +29,19 @@ struct protect_state {
 int protect_state_read(struct ployzctl *ctl, struct protect_state *ret);
 void protect_state_clear(struct protect_state *state);
 
+/* --- traffic.c */
+
+/* What refreshes cost at the present rate of writes. */
+struct refresh_traffic {
+	int64_t daily_bytes; /* -1: a rate is not known */
+	uint64_t reach_usec; /* of the shortest history */
+};
+/* `usage` has the answers of the machines to agentd.usage, and `releases` those of the workload. */
+struct refresh_traffic traffic_estimate(const struct standby_sites *sites,
+					const struct map *releases, const struct answers *usage,
+					uint64_t every_usec);
+void traffic_print(const struct protect_state *state, uint64_t every_usec);
+
 /* --- schedule-choice.c (pure decision) */
 
 /* What `protect` does. It asks for consent if it adds a schedule. The names are borrowed. */
@@ -35,7 +50,8 @@ struct schedule_choice {
 	bool adds_heal;	       /* PROTECT_HEAL is added, and run once */
 	bool removes_standby;  /* PROTECT_STANDBY is removed, before it is added again */
 	uint64_t standby_usec; /* PROTECT_STANDBY is added with this interval; 0: it is not added */
-	const char *refresh;   /* the schedule that is run once to make the standbys, or NULL */
+	bool is_chosen, is_routine; /* as in struct schedule_record */
+	const char *refresh; /* the schedule that is run once to make the standbys, or NULL */
 };
 /* Returns the schedule that heals best, or NULL. */
 const struct timetable_row *schedule_choice_healer(const struct timetable *timetable);

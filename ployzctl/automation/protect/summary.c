@@ -56,6 +56,7 @@ void summary_print_costs(const struct protect_state *state, const struct schedul
 		      " will copy each volume to a second machine every %s, also later ones",
 		      every);
 	print_volumes(&state->sites);
+	traffic_print(state, choice->standby_usec);
 	terminal_line(stderr,
 		      "  after a boot, a service with a standby waits until the store answers");
 }

@@ -267,11 +267,14 @@ int schedule_run_now(struct ployzctl *ctl, char *name, bool quiet)
 	_cleanup_(schedule_state_freep) struct schedule_state *state = NULL;
 	const struct schedule_run *run = NULL;
 	const int code = session_open(ctl);
+	bool joins = false;
 
 	if (code)
 		return code;
 	/* A run that has begun by itself serves a quiet caller as well. */
-	if (start(ctl, name, &started, &failure) < 0 && quiet && failure.code == FAILURE_REFUSED)
+	joins = start(ctl, name, &started, &failure) < 0 && quiet &&
+		failure.code == FAILURE_REFUSED;
+	if (joins)
 		started = read_running(ctl, name);
 	if (!started)
 		return await_report(ctl, &failure);
@@ -287,6 +290,9 @@ int schedule_run_now(struct ployzctl *ctl, char *name, bool quiet)
 		return session_refuse(FAILURE_UNKNOWN, hint,
 				      "cannot follow run %lld of schedule %s: its record is gone",
 				      (long long)started->number, name);
+	/* A due run of `protect` may only have begun the copies. */
+	if (joins && !run->operator_ && streq(name, PROTECT_STANDBY))
+		return schedule_run_now(ctl, name, quiet);
 	return quiet && run->outcome == RUN_SUCCEEDED ? EXIT_DONE : print_result(ctl, name, run);
 }
 

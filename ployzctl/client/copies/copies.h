@@ -60,6 +60,7 @@ struct inventory {
 	bool store_failed;   /* no more releases are read */
 	struct offsite_state *offsite; /* read with the first release; may be NULL */
 	bool offsite_read;
+	bool with_timelines, with_stamps; /* set by the caller of inventory_gather() */
 };
 /* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
@@ -218,6 +219,10 @@ struct submitted {
  * struct follow_options for `replan`. */
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 				struct deploy_request *request, struct waiting *replan);
+/* The same for a deploy that prepares the command's own. With --json, it prints nothing on
+ * stdout. */
+struct submitted submit_step(struct ployzctl *ctl, enum subject_id subject,
+			     struct deploy_request *request);
 
 /* --- deletion.c */
 
@@ -303,7 +308,10 @@ struct standby_site {
 struct standby_sites {
 	struct standby_site *items;
 	size_t count;
+	bool leaves_room_check; /* only leased checks the room for a refresh; set by the caller */
 };
+/* Whether a standby on this machine is refreshed, and not replaced by one elsewhere. */
+bool standby_site_is_active(const struct snapshot *snapshot, const char *machine);
 /* Like standby_choose() for the last of the sites, but it prints nothing, and leaves spare room. */
 void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
 		     const struct head *head, struct standby_sites *sites);
@@ -316,6 +324,14 @@ const struct head_volume *standbys_waiting(const struct timetable_row *row,
 					   const struct inventory *inventory,
 					   const struct standby_sites *sites,
 					   const struct standby_site *site, uint64_t now_usec);
+
+/* --- standby-currency.c (pure decision) */
+
+/* Returns the volume's newest standby (borrowed) if that has all its data, and otherwise NULL. The
+ * inventory has the stamps, and may be that of all namespaces. */
+const struct inventory_item *standby_if_current(const struct inventory *inventory,
+						const struct inventory_item *live,
+						uint64_t now_usec);
 
 /* --- standby-survey.c */
 

@@ -1,7 +1,9 @@
 /* Names the data that a command deletes, asks, and removes first the records and then the copies.
  *
  * Only the copies that were named are deleted, and agentd refuses one that has changed since, or
- * that a head still names. The exception is what services write while `ns rm` stops them. */
+ * that a head still names. The exceptions are what services write while `ns rm` stops them, and
+ * the copy that has meanwhile taken the place of a standby that a schedule refreshes. */
+#include "lib/model/namespace/timeline.h"
 #include "ployzctl/client/copies/selection.h"
 #include "ployzctl/core/screen.h"
 
@@ -53,11 +55,13 @@ static int check_again(const struct deletion *deletion, const char *what)
 				 &current);
 
 	for (size_t i = 0; !code && i < deletion->n_targets; i++)
-		if (!selection_still_has(deletion, &current, deletion->targets[i]))
+		if (!selection_still_has(deletion, &current, deletion->targets[i]) &&
+		    !selection_takes_turns(deletion, &current, deletion->targets[i]))
 			code = refuse_changed(deletion->targets[i], what,
 					      "or its volume has changed since the question");
 	for (size_t i = 0; !code && i < current.n_items; i++)
-		if (selection_has_new(deletion, &current, &current.items[i]))
+		if (selection_has_new(deletion, &current, &current.items[i]) &&
+		    !selection_takes_turns(deletion, &current, &current.items[i]))
 			code = refuse_changed(&current.items[i], what, "was not in the question");
 	return code;
 }
@@ -86,6 +90,27 @@ static void offer_instead(const struct inventory *inventory, const struct invent
 			      item->ns, item->volume, offer);
 }
 
+static void name_earlier_states(struct ployzctl *ctl, const struct inventory_item *standby)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(volume_listed_freep) struct volume_listed *listed = nullptr;
+	const struct volume_list request = { .ns = (char *)standby->ns,
+					     .volumes =
+						     (char *[]){ (char *)standby->volume, nullptr },
+					     .timelines = true };
+	const struct timeline *timeline = nullptr;
+
+	if (await_machine(ctl, SUBJECT_COPY_LIST, standby->machine, &request, REQUEST_USEC, &listed,
+			  &failure) < 0) {
+		terminal_line(stderr, "  any earlier states go with it");
+		return;
+	}
+	timeline = listed->n_timelines ? listed->timelines : nullptr;
+	if (timeline && timeline->n_moments > 1 && !standby->copy->capture->held)
+		terminal_line(stderr, "  its earlier states since %s go with it",
+			      timeline->moments->taken ?: "-");
+}
+
 int deletion_confirm(const struct deletion *deletion, const char *question, const char *what)
 {
 	int code = EXIT_DONE;
@@ -99,6 +124,8 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 		terminal_line(stderr, "to delete: %s", text);
 		if (advice_has_own_writes(deletion->targets[i]))
 			terminal_line(stderr, "  it may have writes that no other copy has");
+		if (deletion->targets[i]->state == ITEM_STANDBY)
+			name_earlier_states(deletion->ctl, deletion->targets[i]);
 	}
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		offer_instead(&deletion->inventory, deletion->targets[i]);
@@ -226,6 +253,31 @@ int deletion_release_guards(const struct deletion *deletion, const struct invent
 	return EXIT_DONE;
 }
 
+/* Deletes the copies that take turns, as they are now, and skips their old items among the targets.
+ * Returns the exit code. */
+static int delete_targets(const struct deletion *deletion)
+{
+	_cleanup_(inventory_clear) struct inventory current = { 0 };
+	bool takes_turns = false;
+	int code = EXIT_DONE;
+
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		takes_turns |=
+			selection_takes_turns(deletion, &deletion->inventory, deletion->targets[i]);
+	if (takes_turns)
+		code = lookup_copies(deletion->ctl, deletion->ns, deletion->volume,
+				     INVENTORY_STATES, &current);
+	for (size_t i = 0; i < deletion->n_targets && code != EXIT_INTERRUPTED; i++)
+		if (deletion->targets[i]->copy &&
+		    !selection_takes_turns(deletion, &current, deletion->targets[i]))
+			code = delete_copy(deletion, deletion->targets[i]) ?: code;
+	for (size_t i = 0; i < current.n_items && code != EXIT_INTERRUPTED; i++)
+		if (selection_has(deletion, &current, &current.items[i]) &&
+		    selection_takes_turns(deletion, &current, &current.items[i]))
+			code = delete_copy(deletion, &current.items[i]) ?: code;
+	return code;
+}
+
 /* Deletes or names the copies that have appeared since the question. Returns the exit code. */
 static int handle_new(const struct deletion *deletion, const struct inventory *current)
 {
@@ -289,14 +341,7 @@ int deletion_run(struct deletion *deletion)
 	}
 	if (records.sequence)
 		deletion->sequence = records.sequence;
-	for (size_t i = 0; i < deletion->n_targets && code != EXIT_INTERRUPTED; i++) {
-		int result = deletion->targets[i]->copy
-				     ? delete_copy(deletion, deletion->targets[i])
-				     : EXIT_DONE;
-
-		if (result)
-			code = result;
-	}
+	code = delete_targets(deletion);
 	if (code != EXIT_INTERRUPTED)
 		code = conclude(deletion, code);
 	if (code && code != EXIT_INTERRUPTED && records.sequence)

@@ -142,7 +142,9 @@ int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
 	char *volumes[] = { (char *)volume, NULL };
 	const struct volume_list list = { .ns = (char *)ns,
 					  .volumes = volume ? volumes : NULL,
-					  .measure = depth == INVENTORY_SIZES };
+					  .measure = depth == INVENTORY_SIZES,
+					  .timelines = ret->with_timelines,
+					  .stamps = ret->with_stamps };
 	int r = 0;
 
 	if (!ret->snapshot) {

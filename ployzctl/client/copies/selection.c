@@ -46,6 +46,31 @@ static bool is_target(const struct deletion *deletion, const struct inventory_it
 	return false;
 }
 
+static bool is_beside(const struct inventory_item *a, const struct inventory_item *b)
+{
+	return streq(a->ns, b->ns) && streq(a->volume, b->volume) && streq(a->machine, b->machine);
+}
+
+bool selection_takes_turns(const struct deletion *deletion, const struct inventory *current,
+			   const struct inventory_item *item)
+{
+	bool is_selected = false, is_refreshed = false;
+
+	if (deletion->prune || deletion->generation ||
+	    (item->state != ITEM_STANDBY && item->state != ITEM_PARTIAL &&
+	     item->state != ITEM_INCOMING) ||
+	    (item->state == ITEM_STANDBY && item->copy->capture->held))
+		return false;
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		is_selected |= deletion->targets[i]->state == ITEM_STANDBY &&
+			       is_beside(deletion->targets[i], item);
+	for (size_t i = 0; i < current->n_items; i++)
+		is_refreshed |= current->items[i].state == ITEM_STANDBY &&
+				current->items[i].copy->capture->scheduled &&
+				is_beside(&current->items[i], item);
+	return is_selected && is_refreshed;
+}
+
 bool selection_has_new(const struct deletion *deletion, const struct inventory *current,
 		       const struct inventory_item *item)
 {

@@ -19,5 +19,9 @@ bool selection_was_written_at_stop(const struct deletion *deletion, const struct
 /* Whether the item is a guarded volume that has lost its last standby. */
 bool selection_has_guard(const struct deletion *deletion, const struct inventory *current,
 			 const struct inventory_item *item);
+/* Whether the item is one of the copies between which a schedule's refreshes move a standby that is
+ * a target. They replace each other while the operator reads the question. */
+bool selection_takes_turns(const struct deletion *deletion, const struct inventory *current,
+			   const struct inventory_item *item);
 
 #endif

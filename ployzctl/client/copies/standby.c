@@ -36,13 +36,17 @@ static void find_group(struct group *group, const char *volume)
 
 /* --- the standby that exists */
 
-static bool is_active(const struct group *group, const char *machine)
+bool standby_site_is_active(const struct snapshot *snapshot, const char *machine)
 {
-	const struct snapshot *snapshot = group->inventory->snapshot;
 	const struct member *member = snapshot_member(snapshot, machine);
 
 	return member && member->life_cycle == MACHINE_ACTIVE &&
 	       !readiness_region_is_closed(snapshot, member->region);
+}
+
+static bool is_active(const struct group *group, const char *machine)
+{
+	return standby_site_is_active(group->inventory->snapshot, machine);
 }
 
 static bool is_standby(const struct group *group, const struct inventory_item *item)
@@ -154,6 +158,20 @@ static int check_services(const struct group *group, char *machine, struct failu
 	return failure_set(failure, FAILURE_REFUSED, NULL, "%s", plan->refusals[0].message);
 }
 
+/* The copies were planned as a move, which would stop the services. */
+static uint64_t refresh_pause_usec(const struct moves *moves)
+{
+	const size_t count = moves_count(moves);
+	_cleanup_free_ struct move_survey *surveys =
+		xmemdup(moves_surveys(moves), count * sizeof(*surveys));
+
+	for (size_t i = 0; i < count; i++) {
+		surveys[i].role = ROLE_SNAPSHOT;
+		surveys[i].standby = true;
+	}
+	return move_pause_usec(surveys, count, false);
+}
+
 /* A refresh makes a second copy, for which a new site must have room too. Sets the costs of the
  * last site, or returns -ENOSPC. */
 static int check_spare_room(const struct group *group, const char *machine,
@@ -194,7 +212,7 @@ static int check_spare_room(const struct group *group, const char *machine,
 	}
 	site->bytes = exists ? 0 : needed;
 	site->inodes = exists ? 0 : inodes.files;
-	site->pause_usec = move_pause_usec(first, moves_count(moves), false);
+	site->pause_usec = refresh_pause_usec(moves);
 	return 0;
 }
 
@@ -415,7 +433,7 @@ void standby_propose(struct ployzctl *ctl, const struct inventory *inventory,
 		machine = find_machine(&group, &why, &reasons);
 		/* The volumes may have grown. The refresh itself reports other obstacles. */
 		group.refreshed = site->bytes ? NULL : machine;
-		if (group.refreshed &&
+		if (group.refreshed && !sites->leaves_room_check &&
 		    check_room(&group, (char *)machine, &site->obstacle) == -ENOSPC)
 			return;
 		failure_clear(&site->obstacle);

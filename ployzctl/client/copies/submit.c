@@ -2,8 +2,8 @@
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/client/deploy/brief.h"
 
-struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
-				struct deploy_request *request, struct waiting *replan)
+static struct submitted submit(struct ployzctl *ctl, enum subject_id subject,
+			       struct deploy_request *request, struct waiting *replan, bool shared)
 {
 	_cleanup_free_ char *id = request->deploy ? xstrdup(request->deploy) : id_new();
 	const struct follow_options options = {
@@ -15,6 +15,7 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 		.verbose = ctl->options.verbose,
 		.report = true,
 		.replan = replan,
+		.shared = shared,
 	};
 	_cleanup_(deploy_freep) struct deploy *record = NULL;
 	int code;
@@ -35,4 +36,16 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 					record->phase == DEPLOY_CLEANUP_PENDING),
 		.sequence = record ? record->sequence : 0,
 	};
+}
+
+struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
+				struct deploy_request *request, struct waiting *replan)
+{
+	return submit(ctl, subject, request, replan, false);
+}
+
+struct submitted submit_step(struct ployzctl *ctl, enum subject_id subject,
+			     struct deploy_request *request)
+{
+	return submit(ctl, subject, request, NULL, ctl->options.json);
 }

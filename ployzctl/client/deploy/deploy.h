@@ -422,6 +422,7 @@ struct ns_history {
 		int64_t number;
 		char *verb, *deploy;
 		struct head *head; /* NULL: only a later entry names the revision */
+		bool is_abridged; /* `head` is made from the deploy's record, and has no services */
 		uint64_t sequence; /* of that entry */
 		enum revision_images images;
 	} *items; /* oldest first */

@@ -43,9 +43,11 @@ static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct 
 
 	for (struct map_item *i = NULL; (i = map_next(&moves->listings, i));) {
 		const struct listing *listing = i->value;
-		const struct volume_list list = { (char *)listing->ns, listing->volumes,
-						  listing->volumes || listing->has_partial,
-						  moves->takeover };
+		const struct volume_list list = { .ns = (char *)listing->ns,
+						  .volumes = listing->volumes,
+						  .measure =
+							  listing->volumes || listing->has_partial,
+						  .takeover = moves->takeover };
 
 		if (!listing->listed)
 			answers_ask(ctl, &answers, SUBJECT_COPY_LIST, listing->machine, &list,
@@ -233,7 +235,9 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 					     ? xstrdup("unknown")
 					     : size_human((uint64_t)move_room(survey));
 
-	if (survey->original && copy->bytes < 0)
+	/* An earlier state need not have the size of its standby. */
+	if ((survey->original && copy->bytes < 0) || (survey->fill && survey->fill->temporary &&
+						      streq(survey->fill->snapshot, STANDBY_NAME)))
 		return;
 	terminal_line(
 		to, "volume %s/%s %s %s machine %s%s%s: %s in %llu file%s; free space there: %s",

@@ -1,5 +1,6 @@
 /* Gathers the state and the history of namespaces, and prints nothing. */
 #include "ployzctl/client/deploy/deploy.h"
+#include "ployzctl/client/diagnosis/records.h"
 
 #define WORKLOAD_USEC (3 * 1000000ULL) /* how long to wait for a machine */
 
@@ -185,6 +186,48 @@ static int find_images(struct ployzctl *ctl, const char *ns, const struct stored
 	return 0;
 }
 
+static void take_record(struct ns_revision *item, const struct deploy *record,
+			const struct revision_row *row)
+{
+	struct head head = { .ns = record->ns,
+			     .revision = item->number,
+			     .deploy = item->deploy,
+			     .verb = item->verb,
+			     .operator_ = record->operator_,
+			     .from = record->from,
+			     .why = record->why,
+			     .at = record->at,
+			     .release = row ? row->release : 0 };
+
+	for (size_t i = record->n_phases; i-- > 0;)
+		if (record->phases[i].phase == DEPLOY_COMMITTING)
+			head.at = record->phases[i].at;
+	item->head = codec_copy(&head_schema, &head);
+	item->sequence = (uint64_t)record->sequence;
+	item->is_abridged = true;
+}
+
+/* The entries of refreshes push those of the revisions out of the log within hours. */
+static int describe_dropped(struct ployzctl *ctl, const char *ns, struct ns_history *history,
+			    struct failure *failure)
+{
+	_cleanup_(records_clear) struct records records = {};
+	bool lacks_any = false;
+	int r = 0;
+
+	for (size_t i = 0; i < history->count; i++)
+		lacks_any |= !history->items[i].head;
+	r = lacks_any ? records_read(ctl, ns, nullptr, &records, failure) : 0;
+	for (struct ns_revision *item = history->items; item < history->items + history->count;
+	     item++)
+		for (size_t i = 0; !item->head && i < records.count; i++)
+			if (streq(records.items[i]->deploy, item->deploy))
+				take_record(item, records.items[i],
+					    revision_list_find(&history->kept, ns, item->number,
+							       nullptr));
+	return r;
+}
+
 /* Finds the revisions to which a rollback is still possible. Returns 0 or -EINTR. */
 static int find_rollbacks(struct ployzctl *ctl, const char *ns, struct ns_history *history)
 {
@@ -220,7 +263,9 @@ int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *r
 		namespace_unknown(ns, failure);
 		return -ENOENT;
 	}
-	return ret->kept.count ? find_rollbacks(ctl, ns, ret) : 0;
+	if (!ret->kept.count)
+		return 0;
+	return find_rollbacks(ctl, ns, ret) ?: describe_dropped(ctl, ns, ret, failure);
 }
 
 json_t *ns_history_json(const struct ns_history *history)
@@ -229,9 +274,12 @@ json_t *ns_history_json(const struct ns_history *history)
 
 	for (size_t i = 0; i < history->count; i++) {
 		const struct ns_revision *item = &history->items[i];
+		json_t *head = item->head ? head_json(item->head, NULL, item->sequence) : NULL;
 
-		if (item->head)
-			json_array_append_new(heads, head_json(item->head, NULL, item->sequence));
+		if (item->is_abridged)
+			json_object_set_new(head, "abridged", json_true());
+		if (head)
+			json_array_append_new(heads, head);
 	}
 	return heads;
 }

@@ -135,7 +135,8 @@ static void volumes(const struct plan *plan, bool brief, char ***lines)
 		if (volume->source)
 			strbuf_printf(&line, ": gets the data of %s", volume->source);
 		else if (volume->fill && volume->fill->snapshot)
-			strbuf_printf(&line, ": gets the data of %s", volume->fill->snapshot);
+			strbuf_printf(&line, ": gets the data of %s",
+				      fill_snapshot_text(volume->fill));
 		else if (volume->fill)
 			strbuf_puts(&line, volume->from ? ": gets the data of an old copy"
 							: ": new, a copy");

@@ -8,6 +8,7 @@
 
 #define START_S 60 /* covers an election in the store, and the turns of all machines */
 #define TURNS_S 10
+#define ROUTINE_FAILURES 5
 
 char *status_due_text(int64_t time_s)
 {
@@ -87,12 +88,26 @@ static void date(struct problem *problem, int64_t since_s)
 	problem_date(problem, since);
 }
 
+/* A frequent run that fails is soon repeated, and its standbys have a problem of their own. */
+static bool is_excused(const struct timetable_row *row)
+{
+	const struct schedule_state *state = timetable_state(row);
+
+	if (!protection_is_routine(timetable_schedule(row)))
+		return false;
+	for (size_t i = 0; i < ROUTINE_FAILURES; i++)
+		if (i >= state->n_runs ||
+		    state->runs[state->n_runs - 1 - i].outcome == RUN_SUCCEEDED)
+			return true;
+	return false;
+}
+
 static void run_problem(const struct timetable_row *row, struct problem_list *problems)
 {
 	const struct schedule_run *run = status_ended_run(timetable_state(row));
 	_cleanup_free_ char *due = NULL, *result = NULL;
 
-	if (!run || run->outcome == RUN_SUCCEEDED)
+	if (!run || run->outcome == RUN_SUCCEEDED || is_excused(row))
 		return;
 	due = status_due_text(run->due_s);
 	result = status_run_text(run);
@@ -116,7 +131,9 @@ static void overdue_problem(const struct timetable_row *row, uint64_t now_usec,
 	int64_t limit_s = START_S;
 	_cleanup_free_ char *due = NULL;
 
-	if (due_s > now_s)
+	/* `protect` runs its schedule once for all first copies. */
+	if (due_s > now_s ||
+	    (running && last->operator_ && protection_is_routine(timetable_schedule(row))))
 		return;
 	if (running) {
 		const int64_t after_s = times_next(timetable_schedule(row)->times, due_s) - due_s;
@@ -304,6 +321,10 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 			"free up space there, or choose another machine with `ployzctl "
 			"volume standby %s/%s --on MACHINE`",
 			ns, volume->name);
+	} else if (volume->standby_failure) {
+		lack = xasprintf("fails to refresh it: %s", volume->standby_failure);
+		why = lack;
+		step = next_step_new("correct that, and run `ployzctl volume standby %s`", ns);
 	} else {
 		why = "should have refreshed it";
 		step = next_step_new("run `ployzctl schedule run %s`; `ployzctl schedule show %s` "

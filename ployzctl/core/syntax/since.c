@@ -1,4 +1,5 @@
-/* Parses the arguments of --since and --until, which are durations or points in time (pure). */
+/* Parses the arguments of --since, --until and --at, which are durations or points in time (pure).
+ */
 #include <ctype.h>
 #include <time.h>
 
@@ -48,6 +49,13 @@ static time_t instant_parse(const char *text, time_t now)
 		return -1;
 	if (!*text)
 		return mktime(&tm);
+	if (streq(text, " UTC"))
+		return timegm(&tm);
+	/* The name of the local zone, as since_format() prints it. */
+	tzset();
+	for (tm.tm_isdst = 0; *text == ' ' && tm.tm_isdst < 2; tm.tm_isdst++)
+		if (streq(text + 1, tzname[tm.tm_isdst]))
+			return mktime(&tm);
 	text = strptime(text, "%z", &zone);
 	return text && !*text ? timegm(&tm) - zone.tm_gmtoff : -1;
 }
@@ -94,4 +102,31 @@ int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
 	if (r > 0)
 		*ret_usec += SECOND - 1;
 	return MIN2(r, 0);
+}
+
+int since_parse_at(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure)
+{
+	const int r = when_parse("--at", text, now_usec, ret_usec, failure);
+
+	if (r >= 0 && *ret_usec > now_usec) {
+		_cleanup_free_ char *at = since_format(*ret_usec);
+
+		return failure_set(failure, FAILURE_INVALID,
+				   "write an earlier time, with its date if that is not today",
+				   "cannot use --at '%s': %s is in the future", text, at);
+	}
+	if (r > 0)
+		*ret_usec += SECOND - 1;
+	return MIN2(r, 0);
+}
+
+char *since_format(uint64_t usec)
+{
+	const time_t seconds = (time_t)(usec / SECOND);
+	char text[64] = "";
+	struct tm tm;
+
+	if (localtime_r(&seconds, &tm))
+		strftime(text, sizeof(text), "%Y-%m-%d %H:%M:%S %Z", &tm);
+	return xstrdup(text);
 }

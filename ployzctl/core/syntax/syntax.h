@@ -66,5 +66,10 @@ int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct 
 /* The same for --until. A time includes its whole second, and may be in the future. */
 int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
 		      struct failure *failure);
+/* The same for --at. A time includes its whole second. */
+int since_parse_at(const char *text, uint64_t now_usec, uint64_t *ret_usec,
+		   struct failure *failure);
+/* Returns the local date and time with the name of the zone. The caller frees it. */
+char *since_format(uint64_t usec);
 
 #endif

@@ -248,6 +248,11 @@ char *restore_arguments(const struct restore_options *options, const char *targe
 
 int verb_offsite_restore(struct ployzctl *ctl, const struct command *command);
 
+/* --- earlier-backups.c */
+
+int verb_branch(struct ployzctl *ctl, const struct command *command);
+int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
+
 /* --- report.c */
 
 void report_plan(const struct ployzctl *ctl, const struct restoration *restoration);

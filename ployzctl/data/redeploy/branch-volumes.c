@@ -1,6 +1,8 @@
 /* Lists the volumes that a branch copies, and finds machines with room and memory for them. */
 #include "ployzctl/data/redeploy/redeploy.h"
 
+#include "lib/model/rules/mounts.h"
+
 /* The volume of a service with slots is on their machine, even if it was shared before. */
 static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
 					   const char *volume)
@@ -36,6 +38,60 @@ void branch_volumes_add(const struct head *head, const struct manifest *manifest
 				.driver = record->driver,
 			};
 	}
+}
+
+/* The branch runs beside its states if one machine has them all, which spares that of the source.
+ */
+static const char *site_of(const struct earlier *earlier, const struct head_volume *record)
+{
+	for (size_t i = 1; i < earlier->count; i++)
+		if (!streq(earlier->states[i].item->machine, earlier->states->item->machine))
+			return record->machine;
+	return earlier->states->item->machine;
+}
+
+const char *branch_volumes_lack_state(const struct earlier *earlier,
+				      const struct inventory *inventory,
+				      const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_volumes; i++) {
+		const struct volume *volume = &manifest->volumes[i];
+		const struct inventory_item *record = inventory_record(inventory, volume->name);
+
+		if (!earlier_get(earlier, volume->name) && volume->mode != VOLUME_SHARED &&
+		    services_mount(manifest, volume->name) && !(record && record->record->unsaved))
+			return volume->name;
+	}
+	return nullptr;
+}
+
+void branch_volumes_add_earlier(const struct earlier *earlier, const struct inventory *inventory,
+				const struct manifest *manifest, struct lineage *lineage)
+{
+	_cleanup_(strv_freep) char **warnings = earlier_warnings(earlier, inventory);
+	uint64_t newest_usec = 0;
+
+	for (size_t i = 0; i < manifest->n_volumes; i++) {
+		const struct volume *volume = &manifest->volumes[i];
+		const struct inventory_item *record = inventory_record(inventory, volume->name);
+		const struct volume_state *state = earlier_get(earlier, volume->name);
+		const uint64_t usec = state ? states_time_usec(state, earlier->query.at_usec) : 0;
+		_cleanup_free_ char *time = since_format(usec);
+
+		if (!state) {
+			terminal_line(stderr, "volume %s starts empty: it has no standby",
+				      volume->name);
+			continue;
+		}
+		terminal_line(stderr, "volume %s gets its data of %s, when revision %lld ran",
+			      volume->name, time, (long long)state->revision);
+		*array_add(lineage->volumes, lineage->n_volumes) =
+			earlier_fill(state, lineage->machine ?: site_of(earlier, record->record));
+		newest_usec = MAX2(newest_usec, usec);
+	}
+	for (char **line = warnings; line && *line; line++)
+		terminal_line(stderr, "%s", *line);
+	lineage->data_at = time_format(newest_usec ?: earlier->query.at_usec);
 }
 
 /* Asks only the machines of the source's volumes, so that no other one delays the branch. */

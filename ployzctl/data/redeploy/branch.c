@@ -18,11 +18,13 @@ struct branch_options {
 	int64_t replicas;
 	char *to;
 	bool copy_secrets, reset_env, internal, allow_outside, tls, no_tls;
-	char *auth, *expire;
+	char *auth, *expire, *at;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
 	  "whether the volumes are copies or start empty", 0, 0 },
+	{ "at", CONFIG_STRING, offsetof(struct branch_options, at), NULL, "TIME",
+	  "use the data and the revision of this time, such as 14:02 or 10m", 0, 0 },
 	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
 	  "keep the routes of a host (*: the default route) under a new name; may be repeated", 0,
 	  0 },
@@ -75,10 +77,13 @@ struct branch {
 	struct filling filling;
 	struct branch_values values;
 	struct waiting *waiting;
+	struct earlier earlier; /* with --at */
+	const struct earlier_backups *backups;
 };
 
 static void branch_clear(struct branch *branch)
 {
+	earlier_clear(&branch->earlier);
 	branch_values_clear(&branch->values);
 	filling_clear(&branch->filling);
 	pairs_free(&branch->env);
@@ -163,6 +168,11 @@ static int take_options(struct branch *branch)
 		code = session_refuse(FAILURE_INVALID, "use copy or fresh",
 				      "cannot use --volumes '%s': not a known value",
 				      options->volumes);
+	if (!code && options->at && !streq(options->volumes, "copy"))
+		code = session_refuse(FAILURE_INVALID, "give only one of them",
+				      "cannot use --at: the command also has --volumes fresh");
+	if (!code && options->at)
+		code = earlier_parse_time(&branch->earlier, options->at);
 	if (!code && options->to)
 		code = machine_argument(options->to);
 	for (char **word = options->env; !code && word && *word; word++)
@@ -195,7 +205,7 @@ static int check_namespaces(struct branch *branch)
 		return session_refuse(FAILURE_REFUSED, hint, "cannot %s: that namespace exists",
 				      branch->what);
 	}
-	if (!source->head->open || source->head->open->yields)
+	if (!source->head->open || source->head->open->yields || branch->options->at)
 		return 0;
 	branch->waiting->repeat = waiting_await(branch->ctl, branch->waiting, branch->source) > 0;
 	if (branch->waiting->repeat || branch->ctl->ended)
@@ -327,11 +337,13 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	if (branch_isolate(lineage, branch->head->lineage, options->internal,
 			   options->allow_outside, &failure) < 0)
 		return session_report(&failure);
-	lineage->revision = branch->head->revision;
+	lineage->revision = lineage->revision ?: branch->head->revision;
 	lineage->replicas = options->replicas;
 	lineage->has_env = manifest->branch_env.count > 0;
 	lineage->machine = xstrdup(member ? member->id : NULL);
-	if (streq(options->volumes, "copy"))
+	if (options->at)
+		branch_volumes_add_earlier(&branch->earlier, &branch->inventory, manifest, lineage);
+	else if (streq(options->volumes, "copy"))
 		branch_volumes_add(branch->head, manifest, lineage);
 	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
 }
@@ -362,6 +374,81 @@ static int add_certificates(struct branch *branch, struct manifest *manifest)
 			"note: the hosts of %s use HTTPS, because of the password; see --no-tls",
 			branch->ns);
 	return 0;
+}
+
+/* --- an earlier state */
+
+static int open_backup(const struct branch *branch, char *at)
+{
+	const struct branch_options *options = branch->options;
+
+	if (options->env || options->env_files || options->replicas || options->to ||
+	    options->auth || options->tls || options->expire || options->reset_env)
+		return session_refuse(FAILURE_REFUSED,
+				      "repeat the command with no other options than --host, "
+				      "--allow-outside and --copy-secrets",
+				      "cannot %s: the newest state up to that time is in an "
+				      "off-site backup",
+				      branch->what);
+	return branch->backups->restore(
+		branch->ctl, &(struct backup_request){ .target = (char *)branch->source,
+						       .at = at,
+						       .as = (char *)branch->ns,
+						       .hosts = options->hosts,
+						       .copy_secrets = options->copy_secrets,
+						       .allow_outside = options->allow_outside });
+}
+
+/* Reads the revision of the newest state, in place of the committed one. */
+static int read_earlier_revision(struct branch *branch)
+{
+	const struct earlier *earlier = &branch->earlier;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	_cleanup_free_ char *hint = xasprintf(
+		"choose a later time, or run `ployzctl branch %s %s` for the present data",
+		branch->source, branch->ns);
+	struct filling *filling = &branch->filling;
+	int64_t number = 0;
+
+	for (size_t i = 0; i < earlier->count; i++)
+		number = MAX2(number, earlier->states[i].revision);
+	if (revisions_read(branch->ctl, branch->source, &number, 1, &revisions, &failure) < 0)
+		return await_report(branch->ctl, &failure);
+	filling->release = steal(revisions.items->content);
+	if (!filling->release || !filling->release->manifest->n_services)
+		return session_refuse(FAILURE_NOT_FOUND, hint,
+				      "cannot %s: the store has no services of revision %lld",
+				      branch->what, (long long)number);
+	branch->lineage.revision = number;
+	filling->task.manifest = filling->release->manifest;
+	filling->task.digests = &filling->release->digests;
+	return 0;
+}
+
+/* Chooses the states with their revision, or sets *ret_backup to the value of --at for a backup
+ * that is better. The caller frees that. */
+static int find_states(struct branch *branch, char **ret_backup)
+{
+	struct earlier *earlier = &branch->earlier;
+	const struct head *head = branch->head;
+	const char *lacking = head->n_volumes ? head->volumes->name : NULL;
+	int code = 0;
+
+	for (size_t i = 0; i < head->n_volumes; i++)
+		if (head->volumes[i].mode != VOLUME_SHARED)
+			earlier_add(earlier, &branch->inventory, head->volumes[i].name);
+	if (earlier->count)
+		code = read_earlier_revision(branch);
+	if (code)
+		return code;
+	if (earlier->count)
+		lacking = branch_volumes_lack_state(earlier, &branch->inventory,
+						    branch->filling.task.manifest);
+	*ret_backup = earlier_find_backup(earlier, &branch->inventory, branch->backups, lacking);
+	if (*ret_backup || (earlier->count && !lacking))
+		return 0;
+	return earlier_refuse(earlier, &branch->inventory, lacking);
 }
 
 /* --- the deploy */
@@ -397,9 +484,13 @@ static void undo(struct branch *branch)
 
 static int execute(struct branch *branch)
 {
-	int code = secret_copies_store(branch->values.copies)
-			   ?: deploy_task_submit(&branch->filling.task);
+	int code = earlier_rebuild(&branch->earlier, branch->lineage.volumes,
+				   branch->lineage.n_volumes);
 
+	if (code)
+		return code;
+	code = secret_copies_store(branch->values.copies)
+		       ?: deploy_task_submit(&branch->filling.task);
 	if (branch_has_failed(code))
 		undo(branch);
 	if (branch->filling.task.committed)
@@ -423,7 +514,12 @@ static void print_lifetime(const struct branch *branch)
 static int run(struct branch *branch)
 {
 	struct deploy_task *task = &branch->filling.task;
-	int code = lookup_snapshot(branch->ctl, &branch->inventory) ?: check_namespaces(branch);
+	const bool is_earlier = branch->options->at;
+	int code = (is_earlier ? lookup_copies(branch->ctl, branch->source, NULL, INVENTORY_STATES,
+					       &branch->inventory)
+			       : lookup_snapshot(branch->ctl, &branch->inventory))
+			   ?: check_namespaces(branch);
+	_cleanup_free_ char *backup = NULL;
 
 	*task = (struct deploy_task){ .ctl = branch->ctl,
 				      .verb = VERB_BRANCH,
@@ -431,9 +527,13 @@ static int run(struct branch *branch)
 				      .lineage = &branch->lineage,
 				      .resets_env = branch->options->reset_env,
 				      .replan = branch->waiting };
-	if (!code)
+	if (!code && is_earlier)
+		code = find_states(branch, &backup);
+	else if (!code)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
 					branch->what);
+	if (backup)
+		return open_backup(branch, backup);
 	if (!code)
 		task->note_hashes = branch->head->note_hashes;
 	if (!code)
@@ -464,16 +564,19 @@ static int run(struct branch *branch)
 }
 
 static int attempt(struct ployzctl *ctl, const struct command *command, const char *passwords,
-		   struct waiting *waiting)
+		   struct waiting *waiting, const struct earlier_backups *backups)
 {
 	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl,
 							 .options = command->options,
 							 .source = command->words[0],
 							 .ns = command->words[1],
 							 .passwords = passwords,
-							 .waiting = waiting };
+							 .waiting = waiting,
+							 .inventory.with_timelines = true,
+							 .backups = backups };
 
 	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
+	branch.earlier = (struct earlier){ .ctl = ctl, .ns = branch.source, .what = branch.what };
 	branch_values_init(&branch.values, ctl, branch.source, branch.ns);
 	return take_options(&branch) ?: (ctl->bus ? 0 : session_open(ctl)) ?: run(&branch);
 }
@@ -496,7 +599,8 @@ static int read_passwords(const char *path, char **ret)
 	return 0;
 }
 
-int verb_branch(struct ployzctl *ctl, const struct command *command)
+int branch_run(struct ployzctl *ctl, const struct command *command,
+	       const struct earlier_backups *backups)
 {
 	const struct branch_options *options = command->options;
 	_cleanup_(secret_text_freep) char *passwords = NULL;
@@ -506,7 +610,7 @@ int verb_branch(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	do
-		code = attempt(ctl, command, passwords, &waiting);
+		code = attempt(ctl, command, passwords, &waiting, backups);
 	while (waiting_repeats(ctl, &waiting));
 	return code;
 }

@@ -11,11 +11,13 @@
 
 #include "ployzctl/client/copies/copies.h"
 #include "ployzctl/core/core.h"
+#include "ployzctl/data/volumes/earlier.h"
 
 /* --- branch.c */
 
 extern const struct verb_options options_branch;
-int verb_branch(struct ployzctl *ctl, const struct command *command);
+int branch_run(struct ployzctl *ctl, const struct command *command,
+	       const struct earlier_backups *backups);
 /* Takes the words OLD=NEW of --host, which may be NULL. */
 int branch_take_hosts(char *const *words, struct lineage *lineage);
 /* Checks that the manifest can have a branch, and makes it that of `ns`. `parent` is the lineage of
@@ -28,6 +30,13 @@ int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *line
 /* Adds the live copies that `head`, the source's, names. */
 void branch_volumes_add(const struct head *head, const struct manifest *manifest,
 			struct lineage *lineage);
+/* Returns a volume that needs an earlier state and has none, or NULL. */
+const char *branch_volumes_lack_state(const struct earlier *earlier,
+				      const struct inventory *inventory,
+				      const struct manifest *manifest);
+/* Adds the earlier states in place of the copies. */
+void branch_volumes_add_earlier(const struct earlier *earlier, const struct inventory *inventory,
+				const struct manifest *manifest, struct lineage *lineage);
 /* Sets *ret to the `lack_memory` of the branch's plan; the caller owns it. */
 int branch_volumes_lack_memory(struct ployzctl *ctl, const struct manifest *manifest,
 			       const struct lineage *lineage, char ***ret);

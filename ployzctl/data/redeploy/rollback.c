@@ -13,7 +13,7 @@ static const struct config_row rows[] = {
 	{ "current", CONFIG_BOOL, offsetof(struct rollback_options, current), NULL, NULL,
 	  "deploy the committed revision again, to start the instances that it lacks", 0, 0 },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
-	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
+	  "also return the volumes to their data from the end of that revision", 0, 0 },
 	{ "accept-variables", CONFIG_BOOL, offsetof(struct rollback_options, accept_variables),
 	  NULL, NULL, "also return to the variables and secrets that have been replaced since", 0,
 	  0 },

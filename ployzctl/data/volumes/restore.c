@@ -1,24 +1,14 @@
-/* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
- * say what will be lost, and deploy with their data. */
+/* `ployzctl volume restore` and `migrate --from-standby`: choose snapshots, say what will be lost,
+ * and deploy with their data. */
+#include "ployzctl/data/volumes/restore.h"
+
 #include "lib/model/rules/copy-ranking.h"
 #include "ployzctl/client/deploy/mistakes.h"
 #include "ployzctl/data/volumes/renewal.h"
-#include "ployzctl/data/volumes/snapshot-choice.h"
-#include "ployzctl/data/volumes/volumes.h"
 
-struct restore {
-	struct filling filling;
-	struct inventory inventory;
-	char *what;	      /* completes "cannot" */
-	char **losses;	      /* one line for each volume, and the warnings */
-	int64_t generation;   /* of the snapshot that the operator has chosen; 0: none */
-	const char *accepted; /* the value of --accept-loss, or NULL */
-	struct loss loss;
-	char **replaced; /* the volumes whose standbys are refreshed afterwards */
-};
-
-static void restore_clear(struct restore *restore)
+void restore_clear(struct restore *restore)
 {
+	earlier_clear(&restore->earlier);
 	filling_clear(&restore->filling);
 	inventory_clear(&restore->inventory);
 	strv_free(restore->losses);
@@ -27,12 +17,14 @@ static void restore_clear(struct restore *restore)
 	free(restore->what);
 }
 
-/* Takes ownership of `what`. The deploy is refused if the namespace changes after this. */
-static int begin(struct restore *restore, struct ployzctl *ctl, const char *ns, char *what)
+int restore_begin(struct restore *restore, struct ployzctl *ctl, const char *ns, char *what)
 {
 	int code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &restore->inventory);
 
 	restore->what = what;
+	restore->earlier.ctl = ctl;
+	restore->earlier.ns = ns;
+	restore->earlier.what = what;
 	restore->filling.task = (struct deploy_task){ .ctl = ctl,
 						      .approved = true,
 						      .verb = VERB_RESTORE,
@@ -92,28 +84,10 @@ static int check_ancestry(const struct restore *restore, const struct inventory_
 			      ancestry_text(inventory_ancestry(item)));
 }
 
-static int add_at_home(struct restore *restore, const struct inventory_item *snapshot)
+static int refuse_silent_home(const struct restore *restore, const struct inventory_item *record)
 {
-	const struct inventory_item *record =
-		inventory_record(&restore->inventory, snapshot->volume);
-	const char *machine = choice_machine(record, snapshot);
-	_cleanup_free_ char *hint = NULL;
-	int code = check_ancestry(restore, snapshot);
+	_cleanup_free_ char *hint = advice_offer(&restore->inventory, record, NULL);
 
-	if (code)
-		return code;
-	if (machine) {
-		add_loss(restore, snapshot);
-		filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
-		strv_push(&restore->replaced, xstrdup(snapshot->volume));
-		if (record && strv_count(record->record->standbys) &&
-		    snapshot->state != ITEM_STANDBY)
-			strv_push(&restore->losses,
-				  xasprintf("the standbys of volume %s/%s are refreshed afterwards",
-					    snapshot->ns, snapshot->volume));
-		return 0;
-	}
-	hint = advice_offer(&restore->inventory, record, NULL);
 	if (!hint)
 		hint = xasprintf(
 			"start that machine; if it is dead, first run `ployzctl machine rm "
@@ -122,6 +96,69 @@ static int add_at_home(struct restore *restore, const struct inventory_item *sna
 	return session_refuse(FAILURE_UNREACHABLE, hint,
 			      "cannot %s: machine %s, which has volume %s, does not answer",
 			      restore->what, record->machine, record->volume);
+}
+
+static void add_replaced(struct restore *restore, const struct inventory_item *record,
+			 const struct inventory_item *snapshot, bool is_standby)
+{
+	strv_push(&restore->replaced, xstrdup(snapshot->volume));
+	if (record && strv_count(record->record->standbys) && !is_standby)
+		strv_push(&restore->losses,
+			  xasprintf("the standbys of volume %s/%s are refreshed afterwards",
+				    snapshot->ns, snapshot->volume));
+}
+
+int restore_add_at_home(struct restore *restore, const struct inventory_item *snapshot)
+{
+	const struct inventory_item *record =
+		inventory_record(&restore->inventory, snapshot->volume);
+	const char *machine = choice_machine(record, snapshot);
+	const int code = check_ancestry(restore, snapshot);
+
+	if (code || !machine)
+		return code ?: refuse_silent_home(restore, record);
+	add_loss(restore, snapshot);
+	filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
+	add_replaced(restore, record, snapshot, snapshot->state == ITEM_STANDBY);
+	return 0;
+}
+
+static int add_state(struct restore *restore, const struct volume_state *state)
+{
+	const struct inventory_item *item = state->item;
+	const struct inventory_item *record = inventory_record(&restore->inventory, item->volume);
+	const char *machine = choice_machine(record, item);
+	const uint64_t usec = states_time_usec(state, restore->earlier.query.at_usec);
+	struct deploy_task *task = &restore->filling.task;
+	_cleanup_free_ char *time = since_format(usec);
+	_cleanup_free_ char *age = loss_age(time_now_usec() - MIN2(usec, time_now_usec()));
+
+	if (!machine)
+		return refuse_silent_home(restore, record);
+	strv_push(&restore->losses,
+		  xasprintf("volume %s/%s returns to its data of %s and loses the writes of the "
+			    "last %s%s%s",
+			    item->ns, item->volume, time, age,
+			    record->copy
+				    ? "; its current data is kept until it is pruned, on machine "
+				    : "",
+			    record->copy ? record->machine : ""));
+	*array_add(task->fills, task->n_fills) = earlier_fill(state, machine);
+	add_replaced(restore, record, item, state->moment && !state->moment->undo_bytes);
+	return 0;
+}
+
+int restore_add_states(struct restore *restore)
+{
+	_cleanup_(strv_freep) char **warnings =
+		earlier_warnings(&restore->earlier, &restore->inventory);
+	int code = 0;
+
+	for (size_t i = 0; !code && i < restore->earlier.count; i++)
+		code = add_state(restore, &restore->earlier.states[i]);
+	for (char **line = warnings; line && *line; line++)
+		strv_push(&restore->losses, xstrdup(*line));
+	return code;
 }
 
 /* Returns the epoch of the snapshot that a fill reads. */
@@ -210,7 +247,7 @@ static void advise_backup(const struct restore *restore)
 				      "run `ployzctl offsite backup`");
 }
 
-static int finish(struct restore *restore, const char *question)
+int restore_finish(struct restore *restore, const char *question)
 {
 	const struct global_options *options = &restore->filling.task.ctl->options;
 	int code = filling_plan(&restore->filling);
@@ -219,7 +256,8 @@ static int finish(struct restore *restore, const char *question)
 		code = mistakes_confirm_rollback(&restore->filling.task);
 	if (code)
 		return code;
-	if (streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
+	if (!restore->earlier.count &&
+	    streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
 		warn_of_instants(restore, restore->filling.task.plan->ns);
 		warn_of_silence(restore);
 	}
@@ -230,7 +268,10 @@ static int finish(struct restore *restore, const char *question)
 	if (options->dry_run ||
 	    !session_confirm(options->yes || restore->accepted, question, restore->what, &code))
 		return code;
-	code = deploy_task_submit(&restore->filling.task);
+	code = earlier_rebuild(&restore->earlier, restore->filling.task.fills,
+			       restore->filling.task.n_fills)
+		       ?: deploy_task_submit(&restore->filling.task);
+	earlier_clear(&restore->earlier);
 	if (!restore->filling.task.committed || !restore->replaced)
 		return code;
 	renewal_run(restore->filling.task.ctl, restore->filling.task.manifest->ns,
@@ -239,9 +280,8 @@ static int finish(struct restore *restore, const char *question)
 	return code;
 }
 
-/* A machine that does not answer may have what was not found. */
-static int not_found(const struct restore *restore, const char *ns, const char *hint,
-		     const char *reason)
+int restore_not_found(const struct restore *restore, const char *ns, const char *hint,
+		      const char *reason)
 {
 	_cleanup_free_ char *list =
 		xasprintf("run `ployzctl volume ls %s` to list the snapshots", ns);
@@ -255,8 +295,12 @@ static int not_found(const struct restore *restore, const char *ns, const char *
 
 struct restore_options {
 	int64_t generation;
+	char *at;
 };
 static const struct config_row rows[] = {
+	{ "at", CONFIG_STRING, offsetof(struct restore_options, at), NULL, "TIME",
+	  "in place of a snapshot, use the newest state up to this time, such as 14:02 or 10m", 0,
+	  0 },
 	{ "generation", CONFIG_INT, offsetof(struct restore_options, generation), NULL, "N",
 	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
 	OPTION_YES(""),
@@ -293,9 +337,9 @@ static int restore_named(struct ployzctl *ctl, const struct restore_options *opt
 {
 	_cleanup_(restore_clear) struct restore restore = { .generation = options->generation };
 	const struct inventory *inventory = &restore.inventory;
-	int code = begin(&restore, ctl, ns,
-			 xasprintf("restore %s%s%s from snapshot %s", ns, volume ? "/" : "",
-				   volume ? volume : "", name));
+	int code = restore_begin(&restore, ctl, ns,
+				 xasprintf("restore %s%s%s from snapshot %s", ns, volume ? "/" : "",
+					   volume ? volume : "", name));
 
 	for (size_t i = 0; !code && i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
@@ -303,121 +347,103 @@ static int restore_named(struct ployzctl *ctl, const struct restore_options *opt
 		if (restore.generation && restore.filling.task.n_fills)
 			break;
 		if (choice_is_named(inventory, item, volume, name, restore.generation))
-			code = add_at_home(&restore, item);
+			code = restore_add_at_home(&restore, item);
 	}
 	if (!code && !restore.losses)
-		code = not_found(&restore, ns, NULL, "there is no such snapshot");
+		code = restore_not_found(&restore, ns, NULL, "there is no such snapshot");
 	if (!code && !volume)
 		code = check_others(&restore, name);
 	if (!code)
 		code = filling_redeploy(&restore.filling, inventory, ns, restore.what);
-	return code ? code : finish(&restore, "Stop the services, and replace their data?");
+	return code ? code : restore_finish(&restore, "Stop the services, and replace their data?");
 }
 
-int verb_volume_restore(struct ployzctl *ctl, const struct command *command)
+/* A backup replaces one volume, or the whole namespace with its code. */
+static int restore_backup(struct restore *restore, const struct earlier_backups *backups,
+			  char **volumes, char *at)
+{
+	const char *ns = restore->earlier.ns;
+	_cleanup_free_ char *target = xasprintf("%s/%s", ns, volumes[0]);
+	_cleanup_free_ char *hint = xasprintf(
+		"to return to its code too, run `ployzctl offsite restore %s --at %s`; or name one "
+		"volume",
+		ns, at);
+
+	if (volumes[1])
+		return session_refuse(FAILURE_REFUSED, hint,
+				      "cannot %s: the newest state up to that time is in an "
+				      "off-site backup",
+				      restore->what);
+	return backups->restore(restore->earlier.ctl,
+				&(struct backup_request){ .target = target, .at = at });
+}
+
+/* Without `volume`, those that are shared or have `backup: false` may lack a state. */
+static int restore_at(struct ployzctl *ctl, const struct earlier_backups *backups, const char *ns,
+		      const char *volume, const char *time)
+{
+	_cleanup_(restore_clear) struct restore restore = { .inventory.with_timelines = true };
+	const struct inventory *inventory = &restore.inventory;
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *backup = NULL;
+	const char *lacking = NULL;
+	int code = earlier_parse_time(&restore.earlier, time)
+			   ?: session_open(ctl)
+			   ?: restore_begin(&restore, ctl, ns,
+				    xasprintf("restore %s%s%s", ns, volume ? "/" : "", volume ?: ""))
+			   ?: lookup_check_namespace(inventory, ns);
+
+	for (size_t i = 0; !code && i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item != inventory_record(inventory, item->volume) ||
+		    (volume && !streq(item->volume, volume)))
+			continue;
+		if (earlier_add(&restore.earlier, inventory, item->volume) || volume ||
+		    (item->record->mode != VOLUME_SHARED && !item->record->unsaved))
+			strv_push(&volumes, xstrdup(item->volume));
+		else
+			strv_push(&restore.losses, xasprintf("volume %s/%s has no such state, and "
+							     "keeps its current data",
+							     ns, item->volume));
+	}
+	if (code || !volumes)
+		return code
+			       ?: volume ? lookup_not_found(inventory, ns, volume, NULL)
+					 : earlier_refuse(&restore.earlier, inventory, NULL);
+	for (char **name = volumes; !lacking && *name; name++)
+		lacking = earlier_get(&restore.earlier, *name) ? NULL : *name;
+	backup = earlier_find_backup(&restore.earlier, inventory, backups, lacking);
+	if (backup)
+		return restore_backup(&restore, backups, volumes, backup);
+	if (lacking)
+		return earlier_refuse(&restore.earlier, inventory, lacking);
+	return restore_add_states(&restore)
+		       ?: filling_redeploy(&restore.filling, inventory, ns, restore.what)
+		       ?: restore_finish(&restore, "Stop the services, and replace their data?");
+}
+
+int restore_run(struct ployzctl *ctl, const struct command *command,
+		const struct earlier_backups *backups)
 {
 	const struct restore_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
 	int code = options->generation ? lookup_argument(command->words[0], &ns, &volume)
 				       : lookup_target(command->words[0], &ns, &volume);
 
-	if (!code)
-		code = session_open(ctl);
-	return code ? code : restore_named(ctl, options, ns, volume, command->words[1]);
-}
-
-/* --- rollback --with-data */
-
-/* The service has continued after a failed attempt, so that snapshot lacks the later writes. */
-static int refuse_without_snapshot(const struct restore *restore, const struct revision *revision)
-{
-	const struct inventory_item *failed =
-		choice_of_deploy(&restore->inventory, revision->number, NULL);
-	const char *ns = revision->content->ns;
-	_cleanup_free_ char *hint = NULL;
-
-	if (!failed && lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS))
-		return session_refuse(
-			FAILURE_NOT_FOUND,
-			"start the machines that do not answer, and " NEXT_REPEAT,
-			"cannot %s: no machine that answers has a snapshot of that revision",
-			restore->what);
-	if (!failed)
-		return not_found(restore, ns, NULL,
-				 "no deploy with `snapshot: before-deploy` has left a snapshot of "
-				 "that revision, and a scale takes none");
-	hint = xasprintf("to use the older one of a deploy that failed at %s, run `ployzctl "
-			 "rollback %s --to %lld`, and then `ployzctl volume restore %s %s`",
-			 failed->copy->capture->taken ?: "-", ns, (long long)revision->number, ns,
-			 failed->copy->capture->name);
-	return not_found(restore, ns, hint,
-			 "the deploy that replaced that revision has left no snapshot");
-}
-
-/* A failed attempt may have damaged the data before the last one took its snapshot. */
-static void name_earlier(struct restore *restore, int64_t revision, const char *name)
-{
-	for (size_t i = 0; i < restore->inventory.n_items; i++) {
-		const struct inventory_item *item = &restore->inventory.items[i];
-		const struct capture *capture =
-			item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
-
-		if (capture && capture->kind == CAPTURE_DEPLOY && capture->revision == revision &&
-		    !streq(capture->name, name))
-			strv_push(
-				&restore->losses,
-				xasprintf("warning: an earlier deploy failed at %s; if it damaged "
-					  "the data, then run `ployzctl volume restore %s/%s %s`",
-					  capture->taken ? capture->taken : "-", item->ns,
-					  item->volume, capture->name));
-	}
-}
-
-static int add_of_revision(struct restore *restore, const struct release *release,
-			   const struct release *current, const char *name,
-			   const struct volume *volume)
-{
-	const struct inventory_item *item =
-		inventory_snapshot(&restore->inventory, volume->name, name, NULL);
-	_cleanup_free_ char *reason = xasprintf("volume %s lacks snapshot %s", volume->name, name);
-
-	if (item)
-		return add_at_home(restore, item);
-	if (choice_expects_snapshot(release, current, volume))
-		return not_found(restore, release->ns, NULL, reason);
-	strv_push(&restore->losses, xasprintf("volume %s/%s has no such snapshot, and keeps its "
-					      "current data",
-					      release->ns, volume->name));
-	return 0;
-}
-
-int restore_revision(struct ployzctl *ctl, const struct revision *revision,
-		     const struct release *current)
-{
-	_cleanup_(restore_clear) struct restore restore = { 0 };
-	struct deploy_task *task = &restore.filling.task;
-	const struct release *release = revision->content;
-	int code = begin(&restore, ctl, release->ns,
-			 xasprintf("roll back namespace %s to revision %lld with its data",
-				   release->ns, (long long)revision->number));
-	const struct inventory_item *item =
-		choice_of_deploy(&restore.inventory, revision->number, revision->successor);
-	const struct capture *capture = item ? item->copy->capture : NULL;
-
-	for (size_t i = 0; capture && !code && i < release->manifest->n_volumes; i++)
-		code = add_of_revision(&restore, release, current, capture->name,
-				       &release->manifest->volumes[i]);
 	if (code)
 		return code;
-	if (!capture || !task->n_fills)
-		return refuse_without_snapshot(&restore, revision);
-	name_earlier(&restore, capture->revision, capture->name);
-	task->verb = VERB_ROLLBACK;
-	task->manifest = release->manifest;
-	task->digests = &release->digests;
-	task->references = &release->references;
-	task->to = revision->number;
-	return finish(&restore, "Roll back the services and their data?");
+	if (options->at && (command->words[1] || options->generation))
+		return session_refuse(
+			FAILURE_INVALID,
+			"give only one of them, and put a time with a space in quotes",
+			"cannot use --at: the command also names a snapshot");
+	if (options->at)
+		return restore_at(ctl, backups, ns, volume, options->at);
+	if (!command->words[1])
+		return session_refuse(FAILURE_INVALID, "name a snapshot, or a time with --at",
+				      "cannot run `volume restore`: an argument is missing");
+	return session_open(ctl) ?: restore_named(ctl, options, ns, volume, command->words[1]);
 }
 
 /* --- migrate --from-standby */
@@ -443,7 +469,7 @@ static int check_standby(struct restore *restore, const char *ns, const char *se
 		_cleanup_free_ char *offer =
 			record ? advice_offer(&restore->inventory, record, NULL) : NULL;
 
-		return not_found(restore, ns, offer, reason);
+		return restore_not_found(restore, ns, offer, reason);
 	}
 	*machine = item->machine;
 	add_loss(restore, item);
@@ -488,8 +514,8 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 	_cleanup_(strv_freep) char **volumes = NULL;
 	_cleanup_free_ char *show = xasprintf("run `ployzctl ns show %s`", ns);
 	const struct manifest *manifest;
-	int code = begin(&restore, ctl, ns,
-			 xasprintf("continue service %s/%s on a standby", ns, service));
+	int code = restore_begin(&restore, ctl, ns,
+				 xasprintf("continue service %s/%s on a standby", ns, service));
 
 	if (!code)
 		code = filling_redeploy(&restore.filling, &restore.inventory, ns, restore.what);
@@ -504,5 +530,5 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 					      : "there is no such service");
 	code = add_standbys(&restore, ns, manifest_service(manifest, service), volumes,
 			    machine ? lookup_machine(ctl, &restore.inventory, machine) : NULL);
-	return code ? code : finish(&restore, "Continue with the data of the standby?");
+	return code ? code : restore_finish(&restore, "Continue with the data of the standby?");
 }

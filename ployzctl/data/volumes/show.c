@@ -1,4 +1,5 @@
 /* `ployzctl volume ls` and `show`: the records, copies and moves of volumes. */
+#include "ployzctl/client/copies/states.h"
 #include "ployzctl/data/volumes/volumes.h"
 
 static void add_row(struct table *table, const struct inventory_item *item)
@@ -164,6 +165,58 @@ static void print_captures(const struct inventory *inventory)
 	}
 }
 
+static const char *remark_of(const struct volume_state *state)
+{
+	if (state->is_discarded)
+		return "has writes that were discarded later";
+	if (!state->moment)
+		return state->item->copy->capture->name;
+	if (state->moment->precedes_emptying)
+		return "before most data was deleted";
+	return state->moment->precedes_migration ? "before a migration" : NULL;
+}
+
+static void print_states(const struct inventory *inventory, const char *ns, const char *volume)
+{
+	const char *const heading[] = { "STATE-OF", "UNCHANGED-UNTIL", "REVISION",
+					"MACHINE",  "REMARK",	       NULL };
+	_cleanup_(table_clear) struct table table = { 0 };
+	size_t count = 0;
+	_cleanup_free_ struct volume_state *states = states_list(inventory, volume, &count);
+	bool has_moment = false;
+
+	table_init(&table, heading);
+	for (const struct volume_state *state = states; state < states + count; state++) {
+		_cleanup_free_ char *first = since_format(state->first_usec);
+		_cleanup_free_ char *last = state->last_usec > state->first_usec
+						    ? since_format(state->last_usec)
+						    : NULL;
+
+		has_moment |= state->moment != NULL;
+		table_row(&table, first, last, NUMBER_TEXT(state->revision), state->item->machine,
+			  remark_of(state));
+	}
+	if (!has_moment)
+		return;
+	terminal_newline(stdout);
+	table_print(&table);
+	terminal_line(stdout, "to open one, run `ployzctl branch %s NEW --at TIME`", ns);
+}
+
+static void note_lost_states(const struct inventory *inventory)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct volume_listed *listed = inventory->machines[i].listed;
+
+		for (size_t j = 0; listed && j < listed->n_timelines; j++)
+			if (listed->timelines[j].ended)
+				terminal_line(stderr, "machine %s lost earlier states at %s: %s",
+					      inventory->machines[i].id,
+					      listed->timelines[j].ended_at ?: "-",
+					      listed->timelines[j].ended);
+	}
+}
+
 static void print_json(const char *ns, const char *volume, const struct inventory *inventory,
 		       const struct history *history)
 {
@@ -179,8 +232,9 @@ static void print_json(const char *ns, const char *volume, const struct inventor
 			json_string(history_outcome_names[history_outcome(history, i)]));
 		json_array_append_new(moves, move);
 	}
-	session_json_value(json_pack("{s:s, s:s, s:o, s:o}", "namespace", ns, "volume", volume,
-				     "copies", copies, "moves", moves));
+	session_json_value(json_pack("{s:s, s:s, s:o, s:o, s:o}", "namespace", ns, "volume", volume,
+				     "copies", copies, "moves", moves, "states",
+				     states_json(inventory, volume)));
 }
 
 /* A volume without a record and without copies may still be in a backup. */
@@ -202,7 +256,7 @@ static void offer_backup(struct ployzctl *ctl, struct inventory *inventory, cons
 
 static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 {
-	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(inventory_clear) struct inventory inventory = { .with_timelines = true };
 	_cleanup_(history_clear) struct history history = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
@@ -218,10 +272,12 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 	}
 	print_table(&inventory);
 	print_captures(&inventory);
+	print_states(&inventory, ns, volume);
 	if (history.n_moves)
 		terminal_newline(stdout);
 	for (size_t i = 0; i < history.n_moves; i++)
 		print_move(&history, i);
+	note_lost_states(&inventory);
 	return report_problems(&inventory);
 }
 

@@ -1,6 +1,6 @@
 /* The verbs `volume` and `ns rm`: they show, copy, restore, adopt and delete the data of volumes.
  *
- * It may use core/, secrets/, workload/, deploy/, copies/ and lib/. */
+ * It may use syntax/, core/, secrets/, workload/, deploy/, copies/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_VOLUMES_H
 #define PLOYZ_PLOYZCTL_VOLUMES_H
 
@@ -9,9 +9,9 @@
 
 /* The int functions return 0, or an exit code after printing an error. */
 
-/* --- restore.c */
+/* --- restore.c and restore-revision.c */
 
-/* Deploys a revision that has its content, with the snapshots that were taken when it was
+/* Deploys a revision that has its content, with the data of the time when it was
  * replaced. `current` is the committed release, or NULL. */
 int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 		     const struct release *current);
@@ -20,12 +20,30 @@ int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine,
 		    const char *accepted);
 extern const struct verb_options options_volume_restore;
-int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
+struct earlier_backups;
+int restore_run(struct ployzctl *ctl, const struct command *command,
+		const struct earlier_backups *backups);
 
 /* --- standby-all.c */
 
 extern const struct verb_options options_volume_standby;
 int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
+
+/* --- standby-turn.c */
+
+/* Returns the schedule that runs this command because it is due; NULL also for `schedule run`. */
+const struct timetable_row *standby_turn_schedule(const struct ployzctl *ctl,
+						  const struct timetable *timetable);
+/* Finds the `sites` of a namespace, and adds a pair of volume and machine to `chosen` for each that
+ * is refreshed now. It continues after an error. */
+int standby_turn_choose(struct ployzctl *ctl, const struct timetable *timetable,
+			struct inventory *inventory, const struct head *head,
+			struct standby_sites *sites, struct pairs *chosen);
+
+/* --- standby-routine.c */
+
+int standby_routine_run(struct ployzctl *ctl, const struct timetable *timetable,
+			const struct snapshot *snapshot);
 
 /* --- accept.c */
 

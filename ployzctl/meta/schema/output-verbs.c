@@ -81,7 +81,7 @@ OBJECT(page, HAS("url", STRING, .note = "with the token"));
 /* --- namespaces, secrets and images */
 
 OBJECT(head, HAS_ALL(head_schema), MAY_HAVE("readiness", LIST, OF(readiness_output)),
-       MAY_HAVE_ALL(problem_list_schema), HAS("sequence", INT), PORTS);
+       MAY_HAVE_ALL(problem_list_schema), HAS("sequence", INT), MAY_HAVE("abridged", BOOL), PORTS);
 OBJECT(difference, HAS("namespace", NAME), HAS("part", STRING), MAY_HAVE("field", STRING),
        MAY_HAVE("from", STRING), MAY_HAVE("to", STRING));
 OBJECT(recipient, HAS_ALL(recipient_schema), LACKS("key"));
@@ -102,8 +102,11 @@ OBJECT(copy, HAS("namespace", NAME), HAS("volume", NAME), HAS("machine", NAME),
        MAY_HAVE("copy", STRUCT, OF(volume_copy_schema)));
 OBJECT(deleted, HAS("deleted", STRUCT, OF(copy_output)));
 OBJECT(move, HAS_ALL(volume_move_schema), HAS("outcome", STRING));
+OBJECT(state, HAS("at", STRING), HAS("until", STRING), HAS("revision", INT), HAS("machine", NAME),
+       MAY_HAVE("snapshot", STRING), HAS("stored_bytes", INT), HAS("discarded", BOOL),
+       HAS("precedes_migration", BOOL), HAS("precedes_emptying", BOOL));
 OBJECT(volume, HAS("namespace", NAME), HAS("volume", NAME), HAS("copies", LIST, OF(copy_output)),
-       HAS("moves", LIST, OF(move_output)));
+       HAS("moves", LIST, OF(move_output)), HAS("states", LIST, OF(state_output)));
 OBJECT(planned_move, HAS("volume", NAME), HAS("from", NAME), HAS("to", NAME), HAS("bytes", INT),
        HAS("files", INT), HAS("free_bytes", INT), HAS("verified", BOOL), MAY_HAVE("in_place", BOOL), MAY_HAVE("written", BOOL));
 OBJECT(moves, HAS("volumes", LIST, OF(planned_move_output)), HAS("pause_ms", INT),

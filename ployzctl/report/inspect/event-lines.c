@@ -500,3 +500,12 @@ void event_lines(struct event_memory *memory, const struct stream_entry *entry, 
 	*ret_about = xstrdup("-");
 	strv_push(ret_lines, xasprintf("%s: unknown subject", entry->subject));
 }
+
+bool event_is_routine(const struct stream_entry *entry)
+{
+	_cleanup_(head_freep) struct head *head = nullptr;
+
+	return subject_match(SUBJECT_NAMESPACE, entry->subject, nullptr, nullptr) &&
+	       head_decode(entry->subject, entry->data, entry->size, &head, nullptr) >= 0 &&
+	       head->routine;
+}

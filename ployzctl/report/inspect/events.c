@@ -179,7 +179,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	if (events->ns && !streq(events->ns, about))
 		return;
 	events->found = true;
-	if (entry->time_usec < events->from_usec)
+	if (entry->time_usec < events->from_usec || event_is_routine(entry))
 		return;
 	if (events->ctl->options.json)
 		shown = entry_json(source, entry);

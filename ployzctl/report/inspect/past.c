@@ -62,13 +62,17 @@ void past_note_replaced(const struct head *head, void *userdata)
 	for (size_t i = 0; before && i < before->n_services; i++) {
 		const struct head_service *service = &before->services[i];
 		_cleanup_free_ char *key = xasprintf("%s/%s", head->ns, service->name);
-		char **ids = NULL;
+		char **ids = head_service_gone(service, head_service(head, service->name));
 
-		for (size_t j = 0; j < service->n_slots; j++)
-			if (!head_instance(head, service->slots[j].instance, NULL))
-				strv_push(&ids, xstrdup(service->slots[j].instance));
 		if (ids)
 			strv_free(map_put(&replaced->services, key, ids));
+	}
+	/* The first entry names those whose own entries the log has dropped. */
+	for (size_t i = 0; !before && i < head->n_services; i++) {
+		_cleanup_free_ char *key = xasprintf("%s/%s", head->ns, head->services[i].name);
+
+		if (head->services[i].replaced)
+			map_put(&replaced->services, key, strv_copy(head->services[i].replaced));
 	}
 	if (before && !head->n_services)
 		forget_namespace(replaced, head->ns);

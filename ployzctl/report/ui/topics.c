@@ -1,6 +1,6 @@
 /* The topics that a page can watch. Each gathers the data of a verb that only reads. */
 #include "lib/model/recovery/risk.h"
-#include "ployzctl/client/copies/copies.h"
+#include "ployzctl/client/copies/states.h"
 #include "ployzctl/client/diagnosis/figures.h"
 #include "ployzctl/report/ui/ui.h"
 
@@ -271,6 +271,19 @@ static int gather_copies(struct ployzctl *ctl, _unused_ char *const *arguments, 
 	return r;
 }
 
+/* states/NS/VOLUME: the times that --at can open. */
+static int gather_states(struct ployzctl *ctl, char *const *arguments, json_t **ret,
+			 struct failure *failure)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { .with_timelines = true };
+	const int r = inventory_gather(ctl, arguments[0], arguments[1], INVENTORY_STATES,
+				       &inventory, failure);
+
+	if (r == 0)
+		*ret = states_json(&inventory, arguments[1]);
+	return r;
+}
+
 /* risk: the answer of `ployzctl risk`. */
 static int gather_risk(struct ployzctl *ctl, _unused_ char *const *arguments, json_t **ret,
 		       struct failure *failure)
@@ -323,6 +336,7 @@ static const struct topic topics[] = {
 	{ "diff", 3, 4, gather_diff, 0, false },
 	{ "copies", 0, 0, gather_copies, 10 * SECOND_USEC, true },
 	{ "risk", 0, 0, gather_risk, 15 * SECOND_USEC, true },
+	{ "states", 2, 2, gather_states, 15 * SECOND_USEC, true },
 	{ "moves", 2, 2, gather_moves, 0, true },
 };
 

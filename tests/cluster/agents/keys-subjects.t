@@ -64,6 +64,7 @@ agentd.volume.export - $ARCHIVE
 agentd.volume.import - $ARCHIVE
 agentd.volume.remove - {"namespace":"shop","volume":"data","generation":2}
 agentd.volume.accept - {"namespace":"shop","volume":"data","generation":2}
+agentd.volume.renew - {"namespace":"shop","volume":"data","generation":2,"stamp":"a","stamped":"2026-01-01T00:00:00Z"}
 agentd.exec - {$INSTANCE,"command":["sh","-c","echo x >/data/file"]}
 agentd.spawn - {$INSTANCE,"command":["sh","-c","echo x >/data/file"]}
 agentd.job - {$INSTANCE}

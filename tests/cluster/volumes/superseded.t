@@ -91,7 +91,8 @@ prunes_on_schedule
 is_held shop
 case_result 'an emptied volume keeps its previous standby through refreshes and a scheduled prune' "$work/out"
 
-within 30 is_healthy || wrong 'that is a problem'
+within 30 reports volume-emptied || wrong 'that is no problem'
+exits_with 1 doctor
 step=$(tr -s '\n ' ' ' <"$work/out" | grep -o "volume restore shop/data standby --generation ${full##*.}") || wrong 'doctor has no note'
 # shellcheck disable=SC2086 # the words of the printed command
 succeeds $step --yes

@@ -202,6 +202,7 @@ while read -r verb; do
 		'schedule add') set -- nightly --every 1h -- restart shop ;;
 		'offsite set') set -- "$work/repository" ;;
 		'offsite restore') set -- shop ;;
+		'volume restore') set -- shop --at 1m ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac
 		case $usage in

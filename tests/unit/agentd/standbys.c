@@ -1,11 +1,17 @@
-/* Tests what agentd does with superseded standbys (standbys.c) and their listings (listings.c). One
- * agentd is both ends: refresh N sends generation 1 to generation N over loopback. */
+/* Tests what agentd does with superseded standbys (standbys.c), their listings (listings.c) and
+ * their earlier states (timelines.c, undo-jobs.c). One agentd is both ends: refresh N sends
+ * generation 1 to generation N over loopback. */
 #include "tests/lib/fake-helper.h"
 
 #define HOUR (3600 * SECOND)
 #define RESUMABLE ",'resumable':true,'fits':true"
+#define MADE "{'state':'done','total_bytes':300}"
+#define RENEWAL(stamp)                                                       \
+	"{'namespace':'shop','volume':'data','generation':2,'stamp':'" stamp \
+	"','stamped':'1970-01-01T00:00:01Z'}"
 #define SOURCE ",'origin':'shop'"
-#define STANDBY ",'capture':{'kind':'standby','name':'standby','source':1}"
+#define STANDBY \
+	",'capture':{'kind':'standby','name':'standby','source':1,'taken':'2026-01-01T00:00:00Z'}"
 
 /* The input of the jobs of the last refresh, and how it has ended. */
 static struct {
@@ -14,13 +20,22 @@ static struct {
 } last;
 static struct strbuf forgotten; /* the jobs that have removed listings */
 static char deploy_id[8];
+static const char *made; /* the result of a job that makes an undo file */
+static char tidied[512]; /* the last job that has removed undo files */
 
-/* Ends the jobs that remove listings, and returns the next other one, or none if `part` is NULL. */
+/* Ends the jobs for listings and undo files, and returns the next other one, or none if `part` is
+ * NULL. */
 static struct taken next_job(const char *part)
 {
 	for (settle(); part || is_readable(helper);) {
 		const struct taken job = job_take("");
 
+		if (strstr(job.text, "\"undo-tidy\""))
+			memcpy(tidied, job.text, sizeof(tidied));
+		if (strstr(job.text, "\"undo-")) {
+			job_end(job, strstr(job.text, "\"undo-make\"") ? made : DONE);
+			continue;
+		}
 		if (!strstr(job.text, "\"forget\"")) {
 			if (!part || !strstr(job.text, part))
 				printf("Bail out! unexpected job %s\n", job.text);
@@ -109,8 +124,11 @@ static void capture(int number, int bytes, const char *more, const char *swapped
 
 static void trim(int number, const char *more)
 {
-	for (int i = 0; i == 0 || (i < 5 && strstr(answer.text, "running")); i++)
+	for (int i = 0; i == 0 || (i < 15 && strstr(answer.text, "running")); i++) {
+		pass(i < 5 ? 1 : SECOND);
+		next_job(NULL);
 		order(SUBJECT_COPY_TRIM, number, more);
+	}
 }
 
 static void refresh_with(int number, int bytes, const char *more, const char *swapped)
@@ -164,6 +182,8 @@ static bool is_forgotten(const char *listing)
 
 static void begin(void)
 {
+	config_.history_budget = (char *)"1K";
+	made = MADE;
 	machine_begin();
 	deploy_end();
 }
@@ -357,6 +377,77 @@ static void held_alone(void)
 	end();
 }
 
+/* --- earlier states */
+
+static void moments_are(const char *expected, const char *name)
+{
+	const struct kept_timeline *kept = timelines_get(agentd, "shop", "data");
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	for (size_t i = 0; kept && i < kept->timeline->n_moments; i++)
+		strbuf_printf(&text, "%s%lld", i ? " " : "",
+			      (long long)kept->timeline->moments[i].generation);
+	strbuf_puts(&text, kept && kept->timeline->ended ? " lost" : "");
+	is(text.text ?: "", expected, name);
+}
+
+static void budget(void)
+{
+	begin();
+	for (int number = 2; number <= 5; number++)
+		refresh(number, 100);
+	agentd_restart();
+	moments_are("2 3 4 5", "each standby adds a moment, which outlasts a restart");
+	refresh(6, 100);
+	moments_are("3 4 5 6", "the oldest goes for the budget, which is no problem");
+	ok(strstr(tidied, "3-4") && !strstr(tidied, "2-3"), "and so does its undo file");
+	ask(SUBJECT_COPY_REMOVE, "{'namespace':'shop','volume':'data','generation':6}");
+	wait_for(10 * SECOND);
+	moments_are("", "the others go with the standby");
+	end();
+}
+
+static void failed_jobs(void)
+{
+	begin();
+	refresh(2, 100);
+	refresh(3, 100);
+	made = "{'state':'failed','reason':'killed'}";
+	refresh(4, 100);
+	copies_are("3:standby 4:standby", "a standby stays while its undo file is missing");
+	made = MADE;
+	wait_for(10 * SECOND);
+	wait_for(10 * SECOND);
+	moments_are("2 3 4", "a job that has failed is repeated");
+	copies_are("3:superseded 4:standby", "and that standby is then reused");
+	made = "{'state':'failed','reason':'killed'}";
+	refresh(5, 100);
+	wait_for(120 * SECOND);
+	moments_are("5 lost", "after two minutes, the earlier states are reported as lost");
+	end();
+
+	begin();
+	refresh(2, 100);
+	made = "{'state':'failed','reason':'too large','damaged':'2-3'}";
+	refresh(3, 100);
+	moments_are("3 lost", "so they are at once if the file has no room");
+	end();
+}
+
+static void renewals(void)
+{
+	begin();
+	refresh_with(2, 100, ",'capture':{'kind':'standby','name':'standby','stamp':'a'}", DONE);
+	ask(SUBJECT_COPY_RENEW, RENEWAL("b"));
+	ok(!copies_get(agentd->copies, "shop", "data", 2)->capture->taken,
+	   "another stamp does not renew a standby");
+	ask(SUBJECT_COPY_RENEW, RENEWAL("a"));
+	agentd_restart();
+	is(copies_get(agentd->copies, "shop", "data", 2)->capture->taken,
+	   "1970-01-01T00:00:01.000Z", "its own does");
+	end();
+}
+
 static void refusal(void)
 {
 	begin();
@@ -379,6 +470,9 @@ int main(void)
 	exported();
 	held();
 	held_alone();
+	budget();
+	failed_jobs();
+	renewals();
 	refusal();
 	return surroundings_done();
 }

@@ -37,8 +37,22 @@ static const struct {
 	{ "an invalid list", "{\"Processes\":[[],[\"x\"],7]}", USAGE_UNKNOWN },
 };
 
+static void check_writes(void)
+{
+	_cleanup_json_ json_t *stats = json_loads(
+		"{\"blkio_stats\":{\"io_service_bytes_recursive\":[{\"op\":\"Read\",\"value\":90},"
+		"{\"op\":\"Write\",\"value\":10},{\"op\":\"write\",\"value\":7}]}}",
+		0, NULL);
+
+	is_int(usage_read_daily_writes(stats, 3600'000'000), 240, "the busiest device counts");
+	is_int(usage_read_daily_writes(stats, 59'000'000), USAGE_UNKNOWN,
+	       "not in the first minute");
+	is_int(usage_read_daily_writes(NULL, 3600'000'000), USAGE_UNKNOWN, "nor without counters");
+}
+
 int main(void)
 {
+	check_writes();
 	for (size_t i = 0; i < ARRAY_SIZE(held); i++) {
 		_cleanup_json_ json_t *answer = json_loads(held[i].answer, 0, NULL);
 		struct resource_use use;

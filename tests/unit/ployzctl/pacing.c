@@ -173,7 +173,7 @@ static void take_turns(const struct words *options, const char *const *input, st
 		  .volume = "logs",
 		  .machine = word(options, "unplaced") ? NULL : "b" },
 	};
-	const struct standby_sites sites = { both, ARRAY_SIZE(both) };
+	const struct standby_sites sites = { .items = both, .count = ARRAY_SIZE(both) };
 	struct gap rewound = { .after = 1, .before = word_number(options, "rewound", 0) };
 	struct scene scene;
 	struct inventory *inventory = scene_parse(&scene, items);

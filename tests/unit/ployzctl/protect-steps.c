@@ -7,7 +7,7 @@
 #include "tests/lib/parsed.h"
 #include "tests/lib/timetable.h"
 
-#define PROTECTED "protect-heal runs=heal; protect-standby runs=volume,standby,--all"
+#define PROTECTED "protect-heal runs=heal; protect-standby runs=volume,standby,--all chosen"
 #define OFFSITE "--offsite /mnt/b --env-file e --ssh-key k --recovery-file r"
 #define WEBHOOK "--webhook https://chat.test/t --format slack"
 #define SET "[set --env-file=e --ssh-key=k --recovery-file=r -- /mnt/b]"

@@ -6,6 +6,7 @@
 
 #define HEAL "protect-heal runs=heal on-outage"
 #define STANDBY "protect-standby runs=volume,standby,--all"
+#define CHOSEN STANDBY " chosen"
 #define NIGHTLY "nightly runs=volume,standby,--all every=1440"
 
 /* --- the schedules */
@@ -35,39 +36,54 @@ static void decide_healer(_unused_ const struct words *options, const char *cons
 /* The inputs are --every in minutes, the timetable, and a letter for each volume: `n` needs its
  * first standby, `s` has one, and `x` cannot get one. */
 static const struct row choice_rows[] = {
-	{ "a new cluster gets both schedules", { "", "", "" }, "add-heal add-standby=15" },
+	{ "a new cluster gets both schedules", { "", "", "" }, "add-heal add-standby=30s routine" },
 	{ "and its volumes get standbys at once",
 	  { "", "", "n" },
-	  "add-heal add-standby=15 run=protect-standby" },
+	  "add-heal add-standby=30s routine run=protect-standby" },
 	{ "also those with a standby that nothing refreshes",
 	  { "", HEAL, "s" },
-	  "add-standby=15 run=protect-standby" },
-	{ "--every sets the interval", { "every=60", HEAL, "" }, "add-standby=60" },
-	{ "a repeated command does nothing", { "", HEAL ";" STANDBY, "s" }, "" },
+	  "add-standby=30s routine run=protect-standby" },
+	{ "--every sets the interval", { "every=60", HEAL, "" }, "add-standby=1h chosen" },
+	{ "a repeated command does nothing", { "", HEAL ";" CHOSEN, "s" }, "" },
 	{ "it keeps an earlier interval", { "", HEAL ";" STANDBY " every=60", "s" }, "" },
 	{ "also if --every repeats that", { "every=60", HEAL ";" STANDBY " every=60", "s" }, "" },
 	{ "another interval replaces the schedule",
 	  { "every=5", HEAL ";" STANDBY, "s" },
-	  "remove-standby add-standby=5" },
-	{ "only the missing schedule is added", { "", STANDBY, "s" }, "add-heal" },
+	  "remove-standby add-standby=5m chosen" },
+	{ "a short one makes its runs quiet",
+	  { "every=4", HEAL, "" },
+	  "add-standby=4m chosen routine" },
+	{ "the default of an earlier version is replaced",
+	  { "", HEAL ";" STANDBY, "s" },
+	  "remove-standby add-standby=30s routine" },
+	{ "unless --every repeats it",
+	  { "every=15", HEAL ";" STANDBY, "s" },
+	  "remove-standby add-standby=15m chosen" },
+	{ "or a member is older", { "older", HEAL ";" STANDBY, "s" }, "" },
+	{ "which also keeps that default", { "older", HEAL, "" }, "add-standby=15m" },
+	{ "and has no quiet runs", { "older every=1", HEAL, "" }, "add-standby=1m chosen" },
+	{ "the operator's own schedule keeps that interval",
+	  { "", HEAL "; mine runs=volume,standby,--all", "s" },
+	  "" },
+	{ "only the missing schedule is added", { "", CHOSEN, "s" }, "add-heal" },
 	{ "the operator's own schedules are enough", { "", "mine runs=heal;" NIGHTLY, "s" }, "" },
 	{ "such a schedule is never replaced", { "every=5", NIGHTLY, "n" }, "conflict=nightly" },
 	{ "its own interval is no conflict", { "every=1440", HEAL ";" NIGHTLY, "s" }, "" },
 	{ "it makes a missing standby", { "", HEAL ";" NIGHTLY, "n" }, "run=nightly" },
 	{ "a schedule for one namespace is not enough",
 	  { "", HEAL "; a runs=volume,standby,shop in=shop", "" },
-	  "add-standby=15" },
+	  "add-standby=30s routine" },
 	{ "a removed schedule is added again",
 	  { "", "protect-heal; protect-standby", "" },
-	  "add-heal add-standby=15" },
+	  "add-heal add-standby=30s routine" },
 	{ "a new volume gets its standby at once",
-	  { "", HEAL ";" STANDBY " last=succeeded", "sxn" },
+	  { "", HEAL ";" CHOSEN " last=succeeded", "sxn" },
 	  "run=protect-standby" },
-	{ "not while a refresh is running", { "", HEAL ";" STANDBY " last=running", "n" }, "" },
+	{ "not while a refresh is running", { "", HEAL ";" CHOSEN " last=running", "n" }, "" },
 	{ "paused schedules stay paused", { "", HEAL " paused;" STANDBY " paused", "n" }, "" },
 	{ "nothing is run for a volume that cannot get a standby",
 	  { "", HEAL, "x" },
-	  "add-standby=15" },
+	  "add-standby=30s routine" },
 };
 
 static void decide_choice(const struct words *options, const char *const *input,
@@ -75,23 +91,32 @@ static void decide_choice(const struct words *options, const char *const *input,
 {
 	_cleanup_(timetable_clear) struct timetable timetable = timetable_parse(input[1]);
 	struct standby_site sites[4] = { [0 ... 3] = { .machine = "b" } };
-	const struct protect_state state = { .sites = { sites, strlen(input[2]) },
-					     .heal = schedule_choice_healer(&timetable),
-					     .standby = coverage_schedule(&timetable, NULL, NULL) };
+	struct machine_facts facts = { .version = "0.1.0" };
+	_cleanup_free_ char *every = NULL;
+	struct protect_state state = { .sites = { .items = sites, .count = strlen(input[2]) },
+				       .heal = schedule_choice_healer(&timetable),
+				       .standby = coverage_schedule(&timetable, NULL, NULL) };
 	struct schedule_choice choice;
 
 	for (size_t i = 0; i < state.sites.count; i++) {
 		sites[i].machine = input[2][i] == 'x' ? NULL : "b";
 		sites[i].taken = input[2][i] == 's' ? "earlier" : NULL;
 	}
+	map_put(&state.status.keyring.members, "b", &facts);
+	if (word(options, "older"))
+		map_put(&state.status.keyring.facts, "b", &facts);
 	choice = schedule_choice_make(&state,
 				      (uint64_t)word_number(options, "every", 0) * MINUTE_USEC);
 	if (choice.conflict)
 		strbuf_printf(result, "conflict=%s", choice.conflict);
 	put(result, choice.adds_heal ? "add-heal" : NULL);
 	put(result, choice.removes_standby ? "remove-standby" : NULL);
-	if (choice.standby_usec)
-		put_number(result, "add-standby=", (int64_t)(choice.standby_usec / MINUTE_USEC));
+	every = choice.standby_usec ? duration_format(choice.standby_usec) : NULL;
+	put_list(result, "add-standby=", (char *[]){ every, NULL });
+	put(result, every && choice.is_chosen ? "chosen" : NULL);
+	put(result, choice.is_routine ? "routine" : NULL);
+	map_clear(&state.status.keyring.members, NULL);
+	map_clear(&state.status.keyring.facts, NULL);
 	put_list(result, "run=", (char *[]){ (char *)choice.refresh, NULL });
 }
 

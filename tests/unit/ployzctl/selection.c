@@ -211,8 +211,47 @@ static void decide_guards(const struct words *options, const char *const *input,
 			put(result, scene.items[i].volume);
 }
 
+#define REFRESHED "data standby on=b scheduled"
+
+/* The inputs have the items before and after the question. The result has the generations of those
+ * after it that take turns. */
+static const struct row turns_rows[] = {
+	{ "a refresh may replace a standby during the question",
+	  { "", REFRESHED, REFRESHED " gen=7; data partial on=b gen=6; data incoming on=b gen=8" },
+	  "7 6 8" },
+	{ "an operator's refresh may not", { "", REFRESHED, "data standby on=b gen=7" }, "" },
+	{ "a held standby has data that the others lack",
+	  { "", REFRESHED, REFRESHED " gen=7; " REFRESHED " held=later" },
+	  "7" },
+	{ "so has a snapshot", { "", REFRESHED, REFRESHED " gen=7; data snapshot on=b" }, "7" },
+	{ "and a standby on another machine",
+	  { "", REFRESHED, REFRESHED " gen=7; data standby scheduled; data partial" },
+	  "7" },
+	{ "or of another volume",
+	  { "", REFRESHED, "logs standby on=b scheduled; " REFRESHED " ns=blog" },
+	  "" },
+	{ "a first standby was not in the question", { "", "data partial on=b", REFRESHED }, "" },
+	{ "a generation means that copy alone", { "gen=5", REFRESHED, REFRESHED " gen=7" }, "" },
+	{ "so does prune",
+	  { "prune", "data live; data standby scheduled", "data standby scheduled gen=7" },
+	  "" },
+};
+
+static void decide_turns(const struct words *options, const char *const *input,
+			 struct strbuf *result)
+{
+	const struct deletion deletion = deletion_of(options, input[1]);
+	struct scene scene;
+	const struct inventory *current = scene_parse(&scene, input[2]);
+
+	for (size_t i = 0; i < current->n_items; i++)
+		if (selection_takes_turns(&deletion, current, &scene.items[i]))
+			put_number(result, "", scene.items[i].generation);
+}
+
 int main(void)
 {
+	ROWS_CHECK(turns_rows, decide_turns);
 	ROWS_CHECK(targets_rows, decide_targets);
 	ROWS_CHECK(changes_rows, decide_changes);
 	ROWS_CHECK(guards_rows, decide_guards);

@@ -1,4 +1,4 @@
-/* Tests the durations and times that `ployzctl logs --since` accepts. */
+/* Tests the durations and times that --since and --at accept. */
 #include "ployzctl/core/syntax/syntax.h"
 
 #include <time.h>
@@ -45,6 +45,36 @@ static const struct {
 	{ "1969-01-01", INVALID },
 };
 
+static const struct {
+	const char *text, *expected;
+} at_rows[] = {
+	{ "10m", "2026-07-10T11:50:00.000Z" },
+	{ "13:02", "2026-07-10T11:02:00.999Z" },
+	{ "2026-03-01 14:02", "2026-03-01T13:02:00.999Z" },
+	{ "2026-03-01T14:02:03.456Z", "2026-03-01T14:02:03.999Z" },
+	{ "14:02", "2026-07-10 14:02:00 CEST is in the future" },
+	{ "2026-03-01 14:02:03 UTC", "2026-03-01T14:02:03.999Z" },
+	{ "2025-10-26 02:30:00 CEST", "2025-10-26T00:30:00.999Z" },
+	{ "2025-10-26 02:30:00 CET", "2025-10-26T01:30:00.999Z" },
+	{ "2026-03-01 14:02:03 JST", INVALID },
+	{ "noon", INVALID },
+};
+
+static void check_at(uint64_t now)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(at_rows); i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *name = xasprintf("--at '%s'", at_rows[i].text), *got = NULL;
+		uint64_t at;
+
+		if (since_parse_at(at_rows[i].text, now, &at, &failure) == 0)
+			got = time_format(at);
+		else
+			got = xstrdup(strstr(failure.message, "': ") + strlen("': "));
+		is(got, at_rows[i].expected, name);
+	}
+}
+
 int main(void)
 {
 	uint64_t now;
@@ -52,6 +82,7 @@ int main(void)
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
 	tzset();
 	time_parse(NOW, &now);
+	check_at(now);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_free_ char *name = xasprintf("--since '%s'", rows[i].text), *got = NULL;

@@ -1,12 +1,13 @@
 // The view `data`: the copies of each volume and what a loss of its machine would cost, the branches, and the moves.
 import { h } from './dom.js';
 import { CLOCK_MS, counted, now, span } from './format.js';
-import { badge, command, empty, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
+import { badge, command, empty, folded, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Child } from './dom.js' */
-/** @import { Address, Cluster, Copy, State, Topics, View, Volume } from './model.js' */
+/** @import { Address, Cluster, Copy, EarlierState, State, Topics, View, Volume } from './model.js' */
 
 const OLD_COPY_MS = 26 * 3600 * 1000; // a nightly copy is younger
+const STATES_SHOWN = 8;
 
 /** @param {Copy} copy */
 function takenMs(copy) {
@@ -131,6 +132,24 @@ function branches({ heads, nameOf }) {
 	return h('div', { class: 'card padded' }, h('ul', { class: 'tree' }, [...roots, ...sources].map(node)));
 }
 
+/** @param {EarlierState} state */
+function remark(state) {
+	if (state.discarded) return 'has writes that a restore or a failover has discarded';
+	if (state.precedes_emptying) return 'before most data was deleted';
+	if (state.precedes_migration) return 'before a migration';
+	return state.snapshot && `snapshot ${state.snapshot}`;
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {string} name */
+function stateTable(cluster, namespace, name) {
+	return loaded(cluster, topic('states', namespace, name), states => !states.length ? empty('No earlier state is kept.')
+		: folded(states.toReversed(), STATES_SHOWN, shown => table(['State of', 'Revision', 'Machine', 'Remark', 'To open it'], shown.map(state => ({
+			key: `${state.at} ${state.machine}`,
+			cells: [[new Date(state.at).toLocaleString(undefined, { timeZoneName: 'short' }), ' ', muted('(', time(state.at), ')')], `${state.revision}`,
+				cluster.nameOf(state.machine), remark(state), command(`ployzctl branch ${namespace} earlier --at ${state.at}`)],
+		})))));
+}
+
 /** @param {Cluster} cluster @param {string} namespace @param {string} name @returns {View} */
 function volumeView(cluster, namespace, name) {
 	const title = `Volume ${namespace}/${name}`;
@@ -141,7 +160,7 @@ function volumeView(cluster, namespace, name) {
 	if (!records.length) return { title, content: [heading(title, 'The cluster has no such volume.'), empty(link(['data'], 'List the volumes'))] };
 	return {
 		title,
-		topics: ['copies', 'risk', `moves/${namespace}/${name}`],
+		topics: ['copies', 'risk', `states/${namespace}/${name}`, `moves/${namespace}/${name}`],
 		content: [
 			heading(title, ['For its size, run ', command(`ployzctl volume show ${namespace}/${name}`)]),
 			section('Protection', volumeTable(cluster, records.map(volume => ({ namespace, volume })))),
@@ -153,6 +172,7 @@ function volumeView(cluster, namespace, name) {
 					return { key: `${i}`, cells: [snapshot ? `snapshot ${snapshot}` : state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)),
 						flaw(copy) ? muted(`it ${flaw(copy)}`) : snapshot && command(`ployzctl volume restore ${namespace}/${name} ${snapshot}`)] };
 				})))),
+			section('Earlier states', stateTable(cluster, namespace, name)),
 			section('Moves', loaded(cluster, topic('moves', namespace, name), moves => !moves.length ? empty('The volume has never moved.')
 				: table(['What', 'Outcome', 'Evidence', 'Who', 'When'], moves.toReversed().map((move, i) => ({
 					key: `${i}`,

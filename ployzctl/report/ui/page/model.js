@@ -40,13 +40,16 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ part: string, field: string | null, hidden: boolean, from?: string, to?: string }} Difference
  * @typedef {{ revision: number, verb?: string, deploy?: string, operator?: string, why?: string, at?: string }} Revision
  * @typedef {{ what: string, outcome: string, figures?: string, proof?: string, deploy?: string, operator?: string, at?: string }} Move
+ * @typedef {{ at: string, until: string, revision: number, machine: string, snapshot?: string, discarded: boolean,
+ *   precedes_migration: boolean, precedes_emptying: boolean }} EarlierState
  * @typedef {[ageMs: number, requests: number, errors: number, slow: number]} Point
  * @typedef {{ point_ms: number, routes: { keys: string[], points: Point[] }[], errors: string[] }} Traffic
  * @typedef {{ machines: string[], changes: boolean, complete: boolean, commands?: string[],
  *   services?: { namespace: string, service: string, routes?: string[], ports?: Port[], left: number, needs?: string }[],
  *   volumes?: { namespace: string, volume: string, copy: string, taken?: string, refused?: string[] }[] }} Loss
  * @typedef {{ status: Status, usage: Usage[], traffic: Traffic, layout: Record<string, { image: string, volumes: string[] }>, history: Revision[],
- *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[], risk: { losses?: Loss[] }, ports: { ports?: Port[] } }} Topics
+ *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[], states: EarlierState[],
+ *   risk: { losses?: Loss[] }, ports: { ports?: Port[] } }} Topics
  */
 /**
  * @typedef {'good' | 'busy' | 'warn' | 'bad' | 'unknown' | 'idle'} Tone Each has its own colour and its own shape.
