@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 909 s; needs: offsite compose desk-image newest-docker
+# test: long, 1450 s; needs: offsite compose desk-image newest-docker
 # `make check-desk`: ships good and broken releases of examples/desk to three machines with real container engines.
 #
 # The files in tests/cluster/desk/steps are sourced in the order of their names, and use the functions of tests/cluster/desk/desk.sh.

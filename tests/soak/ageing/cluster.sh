@@ -48,7 +48,7 @@ cluster_begin() {
 cluster_protect() {
 	set -- "$ENGINE_TMPDIR/repository" --recovery-file "$work/recovery"
 	must on m1 offsite set "$@" --cron '*/2 * * * *'
-	must on m1 protect --yes --every 1m --webhook "http://$WEBHOOK/ops" --offsite "$@"
+	must on m1 protect --yes --webhook "http://$WEBHOOK/ops" --offsite "$@"
 }
 
 # Takes the steps of meshd/units/before-shutdown that need no systemd, and turns the machine off and on.

@@ -9,6 +9,7 @@ use Judge;
 use List::Util qw(any first);
 use Model;
 use Namespace;
+use POSIX ();
 use Prediction;
 use Steps;
 
@@ -493,11 +494,75 @@ sub scheduled_heal {
 	judge $space;
 }
 
+# Refreshes the standby, and returns its state with a time that means no other.
+sub earlier_state {
+	my ($space, $keeper) = @_;
+	change_ballast $space->{name};
+	my $ballast = ballast_in $space->{copy};
+	standby $space, $keeper;
+	my $state = { at => POSIX::strftime('%FT%TZ', gmtime), contents => [ $space->newest('standby', $keeper) ], ballast => $ballast };
+	pause 1;
+	return $state;
+}
+
+sub open_state {
+	my ($space, $state) = @_;
+	my $branch = Namespace->new;
+	must $space, { state => $state }, 'branch', $space->{name}, $branch->{name}, '--at', $state->{at},
+		'--host', "$space->{name}.test=$branch->{name}.test", '--yes';
+	judge $branch;
+	violation 'wrong-copy', "the ballast of $branch->{copy} is not that of $state->{at}" if ballast_in($branch->{copy}) ne $state->{ballast};
+	must $branch, qw(ns rm), $branch->{name}, qw(--volumes --yes);
+}
+
+# An export reads a standby during five refreshes.
+sub long_backup {
+	my ($space, $keeper) = @_;
+	my $pipe = "$ENV{WORK}/$space->{name}.pipe";
+	POSIX::mkfifo($pipe, 0600) or die "cannot create $pipe: $!\n";
+	my $export = Command->ployzctl({ stdout => $pipe }, qw(volume export), $space->volume, qw(--snapshot standby));
+	open my $archive, '<', $pipe or die "cannot open $pipe: $!\n";
+	read $archive, my $bytes, 512;
+	my @states = map { earlier_state $space, $keeper } 1 .. 5;
+	1 while read $archive, $bytes, 1 << 20;
+	violation 'command-fails', "`$export->{text}` has not outlasted the refreshes" if $export->await->show->{code};
+	return @states;
+}
+
+# The power fails at a random step of a refresh, and of a rebuild. Every state must still open.
+sub earlier_states {
+	my $space = with_ballast;
+	my $keeper = elsewhere $space;
+	my @states = map { earlier_state $space, $keeper } 1 .. 2;
+	my $cut_power = sub {
+		my $machine = pick $keeper, $keeper, $space->{machine};
+		pause pick 0, 0.1, 0.3;
+		break_machine $machine, 'kill';
+		return sub { repair_machine $machine };
+	};
+	push @states, long_backup $space, $keeper if History::seed() % 2;
+	for my $step (pick(steps_of 'refresh'), pick qw(keep trim)) {
+		change_ballast $space->{name};
+		recover $space, interrupt($space, $step, {}, [ qw(volume standby), $space->volume, '--on', $keeper ], $cut_power)->{command};
+		judge $space;
+		push @states, earlier_state $space, $keeper;
+	}
+	open_state $space, $_ for $states[0], pick @states;
+	my $state = pick @states;
+	my @words = (qw(volume restore), $space->volume, '--at', $state->{at}, '--yes');
+	my $op = interrupt $space, pick(steps_of 'restore'), { state => $state }, \@words, $cut_power;
+	recover $space, $op->{command};
+	judge $space;
+	must $space, { state => $state }, @words if !$op->is_done;
+	judge $space;
+	open_state $space, $states[-1];
+}
+
 # Consecutive seeds take the patterns in this order.
 my @DECK = qw(failover_return handover question failover_after_move move lost_machine restore failover_fault reboot
 	branch failover_return stale_standby redeploy capture failover_stall rollback question drain failover_removal backup
 	image_volume broken_pair scheduled_heal one_direction offsite prediction small_disk_failover small_disk_restore prediction
-	refresh);
+	refresh earlier_states);
 
 # Half of the seeds have three stores. A change takes a while, so the number lasts for five seeds. A prediction
 # chooses its own.

@@ -155,7 +155,7 @@ sub renews {
 
 sub restore {
 	my ($op, undef, $name) = @_;
-	replaces $op, $op->{space}, $op->{space}->newest($name);
+	replaces $op, $op->{space}, $op->{state} ? @{ $op->{state}{contents} } : $op->{space}->newest($name);
 	renews $op;
 }
 
@@ -187,7 +187,8 @@ sub branch {
 	my $is_fresh = (option($op, '--volumes') // '') eq 'fresh';
 	captures $op, sub {
 		my $span = Model::span($name, $op->{started}, now);
-		$branch->{contents} = [ map { [ @$_, $span ] } $is_fresh ? [] : @_ ] if is_done $op;
+		my @contents = $op->{state} ? @{ $op->{state}{contents} } : @_;
+		$branch->{contents} = [ map { [ @$_, $span ] } $is_fresh ? [] : @contents ] if is_done $op;
 	};
 }
 
@@ -293,6 +294,7 @@ my %EFFECTS = (
 # --- operations
 
 # Starts a command for the namespace. It takes the options of Command::ployzctl; without `terminal`, it is confirmed.
+# `state` is the earlier state that its --at means.
 sub start {
 	my ($class, $space, $options, @words) = @_;
 	my $op = bless { %$options, space => $space, words => \@words, text => "ployzctl @words", started => now }, $class;
