@@ -92,6 +92,7 @@ branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `c
 freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
 standby | the median pause while the standby of a PostgreSQL of 10 GB is refreshed | {pause_ms} ms | at most 50 ms | pause_ms / 50 | at most 1
 standby | the longest of these pauses, and of a snapshot and a branch | {worst_pause_ms} ms | at most 200 ms | worst_pause_ms / 200 | at most 1
+standby | the greatest age of its standby under `protect` | {worst_age_s} s | at most 60 s | worst_age_s / 60 | at most 1
 standby | the pause while that database moves | | its restart | move_ratio | at most 1.5
 offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
 offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
@@ -137,6 +138,9 @@ standby | the transactions of a PostgreSQL at full load, with a refresh every 30
 standby | its 99th percentile during a full reading | | the usual one | p99_ratio | at most 3
 standby | what its machine reads for a refresh | | the blocks that have changed | read_of_changed | at most 3
 standby | the pause of a refresh beside 100,000 files | {files_pause_ms} ms | at most 200 ms | files_pause_ms / 200 | at most 1
+standby | the bytes of the earlier states of a PostgreSQL of 2 GB | | the blocks that have changed | history_of_changed | at most 1.3
+standby | a branch of the oldest of these states | | a branch of the present data | open_ratio | at most 2
+standby | the CPU use of `protect` for 20 unchanged volumes | {idle_cpu_pct} % of a core | at most 2 % | idle_cpu_pct / 2 | at most 1
 standby | wrong blocks in its standbys | {wrong_blocks} | none may be wrong
 offsite | the bytes that a backup adds | | the bytes that have changed | bytes_ratio | at most 2
 
