@@ -3,7 +3,8 @@
  * that fails is tried again by the next run, and `doctor` reports a standby that grows old. */
 #include "ployzctl/data/volumes/volumes.h"
 
-/* A namespace has one lease, so its standbys on further machines wait for at most this long. */
+/* A namespace has one lease. A refresh waits for at most this long for a deploy, or for the refresh
+ * of its standbys on another machine. */
 static constexpr uint64_t TURNS_USEC = 20'000'000;
 static constexpr uint64_t TURN_POLL_USEC = 500'000;
 
@@ -12,6 +13,7 @@ struct routine {
 	const struct timetable *timetable;
 	struct inventory all; /* with the stamps */
 	char **current;	      /* NS/VOLUME of the standbys that were renewed */
+	char **deferred;      /* the namespaces that are planned when their deploy has ended */
 	char **busy;	      /* the namespaces whose lease is held */
 	bool has_first_copy;  /* one is being made; the next waits, so that both find room */
 	struct refresh {
@@ -33,6 +35,7 @@ static void routine_clear(struct routine *routine)
 	free(routine->refreshes);
 	strv_free(routine->current);
 	strv_free(routine->busy);
+	strv_free(routine->deferred);
 	inventory_clear(&routine->all);
 }
 
@@ -151,19 +154,21 @@ static void add_refresh(struct routine *routine, const struct standby_sites *sit
 	*array_add(routine->refreshes, routine->count) = refresh;
 }
 
-static void plan_namespace(struct routine *routine, const struct head *head)
+/* Without `snapshot`, it reads a new one. */
+static void plan_namespace(struct routine *routine, const struct snapshot *snapshot, const char *ns)
 {
-	_cleanup_(inventory_clear) struct inventory inventory = { .snapshot =
-									  routine->all.snapshot };
+	_cleanup_(inventory_clear) struct inventory inventory = { .snapshot = snapshot };
 	_cleanup_(standby_sites_clear) struct standby_sites sites = { .leaves_room_check = true };
 	_cleanup_(pairs_free) struct pairs chosen = {};
 	_cleanup_(strv_freep) char **machines = nullptr;
-	const int code =
-		lookup_copies(routine->ctl, head->ns, nullptr, INVENTORY_STATES, &inventory);
+	const int code = lookup_copies(routine->ctl, ns, nullptr, INVENTORY_STATES, &inventory);
+	const struct snapshot_head *at = code ? nullptr : snapshot_head(inventory.snapshot, ns);
 
-	note(routine, code
-			      ?: standby_turn_choose(routine->ctl, routine->timetable, &inventory,
-						     head, &sites, &chosen));
+	note(routine, code);
+	if (!at || !may_need_refresh(routine, at->head))
+		return;
+	note(routine, standby_turn_choose(routine->ctl, routine->timetable, &inventory, at->head,
+					  &sites, &chosen));
 	for (size_t i = 0; i < chosen.count; i++)
 		strv_push_unique(&machines, xstrdup(chosen.items[i].value));
 	for (char **machine = machines; machine && *machine; machine++)
@@ -186,11 +191,25 @@ static void plan_namespaces(struct routine *routine, bool failed)
 	     i < snapshot->n_heads && !routine->ctl->ended && !routine->ctl->signalled; i++) {
 		const struct head *head = snapshot->heads[i].head;
 
+		if (has_failed(head) != failed || !may_need_refresh(routine, head))
+			continue;
 		/* Another deploy may be moving the volumes. */
-		if (has_failed(head) == failed && may_need_refresh(routine, head) &&
-		    (!strv_contains(routine->busy, head->ns) || head->routine))
-			plan_namespace(routine, head);
+		if (strv_contains(routine->busy, head->ns) && !head->routine)
+			strv_push(&routine->deferred, xstrdup(head->ns));
+		else
+			plan_namespace(routine, snapshot, head->ns);
 	}
+}
+
+static void plan_deferred(struct routine *routine)
+{
+	_cleanup_(strv_freep) char **deferred = steal(routine->deferred);
+
+	for (char **ns = deferred; ns && *ns; ns++)
+		if (strv_contains(routine->busy, *ns))
+			strv_push(&routine->deferred, xstrdup(*ns));
+		else
+			plan_namespace(routine, nullptr, *ns);
 }
 
 static int submit(struct ployzctl *ctl, struct refresh *refresh)
@@ -233,6 +252,7 @@ static bool submit_round(struct routine *routine)
 {
 	bool waits = false;
 
+	plan_deferred(routine);
 	for (struct refresh *r = routine->refreshes; r < routine->refreshes + routine->count; r++) {
 		if (r->is_done || strv_contains(routine->busy, r->ns)) {
 			waits |= !r->is_done;
@@ -241,7 +261,7 @@ static bool submit_round(struct routine *routine)
 		note(routine, submit(routine->ctl, r));
 		strv_push(&routine->busy, xstrdup(r->ns));
 	}
-	return waits;
+	return waits || routine->deferred;
 }
 
 static int by_age(const void *a, const void *b)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: long, 240 s; needs: clients
+# test: long, 280 s; needs: clients
 # Under `protect`, standbys are refreshed every 30 s: quietly, independently, and not at all while they are unchanged.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -78,6 +78,19 @@ succeeds deploy -f "$work/next.yaml" --approved "$digest"
 within 60 is_refreshing shop || wrong 'no refresh is seen'
 succeeds volume snapshot shop --name during
 case_result 'a plan stays valid, and a command interrupts a refresh' "$work/out"
+
+# The restart holds the lease when a run begins, and ends 5 s later.
+: >"$PLOYZ_FAILPOINT/shop.commit"
+start "$work/restart.log" ctl restart shop
+restarter=$started
+within 60 grep -q 'waiting before phase commit' "$work/restart.log" || wrong "no restart: $(cat "$work/restart.log")"
+due_s=$(($(date +%s) / 30 * 30 + 30))
+sleep $((due_s + 5 - $(date +%s)))
+rm "$PLOYZ_FAILPOINT/shop.commit"
+wait "$restarter" || wrong "the restart fails: $(cat "$work/restart.log")"
+within 60 is_newer shop "$due_s" || wrong 'no refresh follows'
+[ "$(taken_s shop)" -lt $((due_s + 30)) ] || wrong 'the refresh has waited for the next run'
+case_result 'a refresh that meets a deploy follows it at once' "$work/restart.log"
 
 writer_stop shop
 mkfifo "$work/answer-pipe"
