@@ -22,6 +22,7 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_INVITE_RM, withdrawals_serve },
 	{ SUBJECT_MACHINE_SET, machine_serve },
 	{ SUBJECT_MACHINE_STATE, machine_serve },
+	{ SUBJECT_MACHINE_CHECK, machine_serve },
 	{ SUBJECT_REGION_SET, machine_serve },
 	{ SUBJECT_REGION_RM, machine_serve },
 	{ SUBJECT_PEERS, peers_serve },

@@ -1,4 +1,4 @@
-/* Serves machine.set, machine.state, region.set and region.rm.
+/* Serves machine.set, machine.state, machine.check, region.set and region.rm.
  *
  * Each request reads the members, regions and heads from the store's leader; member.c decides, and
  * the new record is written by compare-and-set. After a conflict everything is read again. */
@@ -336,7 +336,7 @@ static int decide_machine(struct machine_change *change, const char *machine,
 		return r;
 	row = membership_row(&change->membership, machine);
 	change->expected = row->sequence;
-	if (!change->member) {
+	if (!change->member || bus_call_subject(change->call) == SUBJECT_MACHINE_CHECK) {
 		confirm(change, row->member);
 		return 0;
 	}
@@ -442,6 +442,7 @@ static void decide(void *userdata)
 		r = decide_machine(change, ((struct machine_set *)request)->machine, &failure);
 		break;
 	case SUBJECT_MACHINE_STATE:
+	case SUBJECT_MACHINE_CHECK:
 		r = decide_machine(change, ((struct machine_state *)request)->machine, &failure);
 		break;
 	case SUBJECT_REGION_SET:
@@ -515,7 +516,8 @@ static bool retires_objector(const struct meshd *meshd, struct bus_call *call)
 {
 	const struct machine_state *state = bus_call_request(call);
 
-	return bus_call_subject(call) == SUBJECT_MACHINE_STATE &&
+	return (bus_call_subject(call) == SUBJECT_MACHINE_STATE ||
+		bus_call_subject(call) == SUBJECT_MACHINE_CHECK) &&
 	       objections_include(meshd, state->machine);
 }
 

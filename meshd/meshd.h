@@ -109,7 +109,7 @@ void accept_free(struct meshd *meshd);
 void withdrawals_serve(struct bus_call *call, void *request, void *userdata);
 void withdrawals_free(struct meshd *meshd);
 
-/* --- machines.c: machine.set, machine.state, region.set, region.rm */
+/* --- machines.c: machine.set, machine.state, machine.check, region.set, region.rm */
 
 struct machine_change;
 void machine_serve(struct bus_call *call, void *request, void *userdata);

@@ -1,6 +1,6 @@
-/* Needs: answers placerd.image.needs for agentd, which may not read manifests.
+/* Needs: answers placerd.image.needs for agentd and for `ployzctl image prune`.
  *
- * agentd deletes what the answer omits, so an entry that cannot be read fails the request. */
+ * Both delete what the answer omits, so an entry that cannot be read fails the request. */
 #include "placerd/placerd.h"
 
 #include "lib/model/rules/image-needs.h"
@@ -10,7 +10,8 @@ struct need_search {
 	struct bus_call *call;
 	struct inquiry inquiry; /* owns the snapshot */
 	struct cluster_copies copies;
-	size_t next; /* the namespace that follows that of `walk` */
+	int64_t keep; /* of the request */
+	size_t next;  /* the namespace that follows that of `walk` */
 	struct need_walk walk;
 	struct bus_request *reading;
 	struct image_needs needs;
@@ -65,7 +66,7 @@ static void read_next(struct need_search *search)
 	       search->next < snapshot->n_namespaces) {
 		need_walk_clear(&search->walk);
 		need_walk_begin(&search->walk, snapshot->namespaces[search->next++].head,
-				&search->copies, &search->needs);
+				&search->copies, search->keep, &search->needs);
 	}
 	if (release) {
 		stream_at(placerd->daemon->bus, STORE_DOMAIN, STREAM_MANIFESTS, (uint64_t)release,
@@ -115,13 +116,14 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 				    LISTING_USEC);
 }
 
-void needs_start(struct bus_call *call, _unused_ void *request, void *userdata)
+void needs_start(struct bus_call *call, void *request, void *userdata)
 {
 	struct placerd *placerd = userdata;
 	struct need_search *search = xmalloc(sizeof(*search));
 
 	*search = (struct need_search){
 		.call = call,
+		.keep = ((const struct image_needs_request *)request)->keep,
 		.inquiry = { .placerd = placerd,
 			     .done = on_copies,
 			     .userdata = search,

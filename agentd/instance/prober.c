@@ -2,6 +2,7 @@
  * uptime, and reports changes. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
+#include "lib/model/rules/http-port.h"
 #include "lib/model/rules/fallback.h"
 
 #include <arpa/inet.h>
@@ -177,21 +178,19 @@ static void report_miss(struct prober *prober, const char *why, const struct por
 }
 
 /* Returns how the test has failed, or NULL. The caller frees the result. */
-static char *check_failure(const struct port_check *check)
+static char *check_failure(const struct prober *prober, const struct port_check *check)
 {
-	const long long port = check->port;
+	const struct page_change change = { .service = prober->service,
+					    .port = check->port,
+					    .before = PAGE_WORKED,
+					    .status = check->status };
+	_cleanup_free_ char *fault = check->host ? page_fault(&change) : NULL;
 
 	if (!check->open)
 		return xasprintf("unlike the old instance, it accepts no connection on port %lld "
 				 "from outside its container",
-				 port);
-	if (!check->host || port_check_has_page(check))
-		return NULL;
-	if (!check->status)
-		return xasprintf("unlike the old instance, it does not answer GET / on port %lld",
-				 port);
-	return xasprintf("unlike the old instance, it answers GET / on port %lld with status %lld",
-			 port, (long long)check->status);
+				 (long long)check->port);
+	return fault ? xasprintf("unlike the old instance, it %s", fault) : NULL;
 }
 
 static void on_ports(void *userdata)
@@ -200,7 +199,7 @@ static void on_ports(void *userdata)
 
 	cancel_probe(prober);
 	for (size_t i = 0; i < prober->expected->count; i++) {
-		_cleanup_free_ char *why = check_failure(&prober->expected->items[i]);
+		_cleanup_free_ char *why = check_failure(prober, &prober->expected->items[i]);
 
 		if (why) {
 			report_miss(prober, why, &prober->expected->items[i]);

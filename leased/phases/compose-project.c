@@ -66,8 +66,8 @@ enum phase_result phase_return_poll(struct rollout *r)
 	if (!reason)
 		r->originals = ORIGINALS_RETURNED;
 	if (reason)
-		rollout_note(r,
-			     "warning: cannot start the Compose project again on machine %s: %s; "
+		rollout_warn(r,
+			     "cannot start the Compose project again on machine %s: %s; "
 			     "its agentd keeps trying",
 			     project->machine, reason);
 	else if (takeover_running(project))

@@ -67,7 +67,7 @@ static void note_running(struct rollout *r, const struct participant *p)
 		/* The run may have begun after the plan that the operator has seen. */
 		if (instance->running && !c->old_runs &&
 		    !strv_contains(r->plan->finishing, instance->id))
-			rollout_note(r, "warning: this deploy stops the current run of job %s",
+			rollout_warn(r, "this deploy stops the current run of job %s",
 				     instance->service);
 		c->old_runs = runs(instance);
 		c->old_finished = instance->finished;

@@ -158,8 +158,8 @@ static void warn_of_refresh(struct rollout *r, const struct move_survey *surveys
 		if (room_inodes_left(inodes) < 0 ||
 		    (room >= 0 && !room_permits_refresh(room - (needed - refresh), refresh,
 							move_disk_bytes(&surveys[i]))))
-			rollout_note(r,
-				     "warning: machine %s has room for the standby of volume %s, "
+			rollout_warn(r,
+				     "machine %s has room for the standby of volume %s, "
 				     "but not for a refresh, which needs a second copy; free space "
 				     "there, or choose another machine",
 				     surveys[i].to, surveys[i].volume);
@@ -179,7 +179,7 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 		for (char **note = notes; note && *note; note++)
 			rollout_note(r, "%s", *note);
 		if (little_room)
-			rollout_note(r, "warning: %s", little_room);
+			rollout_warn(r, "%s", little_room);
 		if (surveys[i].standby && captures_kind(r) == CAPTURE_EXPORT)
 			rollout_note(r,
 				     "the backup refreshes and reads the standby of volume %s on "

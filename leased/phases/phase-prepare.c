@@ -186,7 +186,7 @@ static void warn_unmounted(struct rollout *r, const struct candidate *c)
 	_cleanup_free_ char *text = warning ? warning_text(warning) : NULL;
 
 	if (warning && plan_add_warning_once(r->plan, warning))
-		rollout_note(r, "warning: %s", text);
+		rollout_warn(r, "%s", text);
 }
 
 /* Returns the old slot if its instance is running and already uses the resolved image, and nothing
@@ -346,11 +346,10 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 	_cleanup_free_ char *hint = prepared->state == PREPARED_FAILED ? pull_hint(r, c) : nullptr;
 
 	if (prepared->state == PREPARED_FAILED)
-		return rollout_fail_reason(r, prepared->hint, hint,
-					   "cannot start service %s on machine %s: %s",
-					   c->service->name, c->slot->machine,
-					   prepared->reason ? prepared->reason
-							    : "its image is not available");
+		return rollout_fail_reason(
+			r, prepared->hint, hint, "cannot start service %s on machine %s: %s",
+			c->service->name, c->slot->machine,
+			prepared->reason ? prepared->reason : "its image is not available");
 	if (prepared->state != PREPARED_READY)
 		return PHASE_WAIT;
 	if (pinned && !streq(prepared->digest, pinned))
@@ -362,7 +361,7 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 				     c->service->name, c->slot->machine, c->service->image,
 				     prepared->digest ? prepared->digest : "(unknown)", pinned);
 	if (prepared->warning)
-		rollout_note(r, "warning: %s", prepared->warning);
+		rollout_warn(r, "%s", prepared->warning);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		if (!same_image(c, r->candidates[i]))
 			continue;

@@ -1,6 +1,8 @@
 /* The `query` phase: inspects every candidate once more, just before the commit. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/rules/http-port.h"
+
 #define ANSWER_AGE_USEC 100000ULL /* how long before this phase an answer may have arrived */
 
 static bool is_new(const struct candidate *c)
@@ -18,11 +20,34 @@ static char **instances_on(const struct rollout *r, const char *machine)
 	return instances;
 }
 
+/* The first new instance of a service stands for it. Returns NULL if no page is wanted. */
+static struct port_checks *pages_on(const struct rollout *r, const char *machine)
+{
+	_cleanup_(port_checks_freep) struct port_checks *pages = codec_new(&port_checks_schema);
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		int64_t port = 0;
+
+		if (!is_new(c) || map_put(&seen, c->service->name, c) ||
+		    !streq(c->slot->machine, machine) || !answers_wants_page(r, c))
+			continue;
+		port = service_page_port(c->service);
+		*array_add(pages->items, pages->count) =
+			(struct port_check){ .instance = xstrdup(c->instance),
+					     .port = port,
+					     .host = xstrdup(port_page_host(c->service, port)) };
+	}
+	return pages->count ? steal(pages) : NULL;
+}
+
 /* The phase uses an early answer only if its own request is the same. */
 static void ask(struct rollout *r, struct participant *p, bool ahead)
 {
 	_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
-	struct agent_probe probe = { .instances = instances };
+	_cleanup_(port_checks_freep) struct port_checks *pages = pages_on(r, p->machine);
+	struct agent_probe probe = { .instances = instances, .ports = pages };
 
 	if (!instances)
 		return;
@@ -156,6 +181,9 @@ static enum phase_result take(struct rollout *r, const struct participant *p)
 
 		if (!is_new(c) || !streq(c->slot->machine, p->machine))
 			continue;
+		for (size_t j = 0; probed->ports && j < probed->ports->count; j++)
+			if (streq(probed->ports->items[j].instance, c->instance))
+				c->page_status = probed->ports->items[j].status;
 		result = judge(r, c, at < probed->n_instances ? &probed->instances[at++] : &none);
 		result = failover_blame(r, c, result);
 		if (result == PHASE_FAILED)

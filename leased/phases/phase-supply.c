@@ -79,12 +79,11 @@ static bool supply(struct rollout *r, struct participant *p, const struct head_s
 	if (!record || (prepared && prepared->state == PREPARED_READY))
 		return true;
 	if (reason)
-		rollout_note(
-			r,
-			"warning: cannot copy the image of service %s to the standby on machine "
-			"%s: %s; a failover needs it, so run `ployzctl volume standby %s/%s "
-			"--on %s` when that is corrected",
-			service->name, p->machine, reason, r->ns, record->name, p->machine);
+		rollout_warn(r,
+			     "cannot copy the image of service %s to the standby on machine "
+			     "%s: %s; a failover needs it, so run `ployzctl volume standby %s/%s "
+			     "--on %s` when that is corrected",
+			     service->name, p->machine, reason, r->ns, record->name, p->machine);
 	else
 		ask(r, p,
 		    &(const struct plan_image){ .digest = service->digest,
@@ -148,12 +147,12 @@ static bool supply_spare(struct rollout *r, const struct plan_image *spare)
 
 		if (p && !reason)
 			return poll_spare(r, p, spare);
-		rollout_note(
-			r, "warning: cannot copy the image of service %s to machine %s: %s; %s",
-			spare->service, *target, reason,
-			target[1] ? "trying another machine"
-				  : "it has no spare copy, so run `ployzctl heal` when that is "
-				    "corrected");
+		rollout_warn(r, "cannot copy the image of service %s to machine %s: %s; %s",
+			     spare->service, *target, reason,
+			     target[1]
+				     ? "trying another machine"
+				     : "it has no spare copy, so run `ployzctl heal` when that is "
+				       "corrected");
 		if (p)
 			rpc_clear(&p->rpc);
 	}

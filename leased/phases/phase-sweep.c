@@ -69,8 +69,8 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		rollout_note(r, "%s is finishing its work on machine %s, and is then removed",
 			     instance, machine);
 	for (size_t i = 0; listed && i < listed->image_data.count; i++)
-		rollout_note(r,
-			     "warning: %s leaves the data in its image's VOLUME on machine %s, as "
+		rollout_warn(r,
+			     "%s leaves the data in its image's VOLUME on machine %s, as "
 			     "volume %s/%s, "
 			     "until `volume rm` deletes it",
 			     instance, machine, r->ns, listed->image_data.items[i].value);

@@ -12,7 +12,7 @@ static enum phase_result adopt(struct rollout *r, struct move *move)
 	move->confirmed = true;
 	move_take_proof(move->evidence, step, false);
 	if (step->warning)
-		rollout_note(r, "warning: %s", step->warning);
+		rollout_warn(r, "%s", step->warning);
 	return PHASE_DONE;
 }
 

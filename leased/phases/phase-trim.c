@@ -22,7 +22,7 @@ static bool has_ended(struct rollout *r, const struct rpc *rpc, const char *volu
 	if (reason)
 		rollout_note(r, "an older snapshot of volume %s stays: %s", volume, reason);
 	else if (step->reason && step->hint)
-		rollout_note(r, "warning: %s; %s", step->reason, step->hint);
+		rollout_warn(r, "%s; %s", step->reason, step->hint);
 	return true;
 }
 

@@ -3,6 +3,8 @@
  * reach it. The `compare` phase: repeats the tests of the kept services that use a new instance. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/rules/http-port.h"
+
 static const char *tested_instance(const struct candidate *c)
 {
 	return c->slot->old ?: c->slot->instance;
@@ -61,7 +63,7 @@ static struct port_checks *take_passed(const struct rollout *r, struct candidate
 
 		if (!result || !result->open)
 			continue;
-		if (port_check_has_page(result))
+		if (page_works(result->status))
 			check.host = steal(all->items[i].host);
 		*array_add(passed->items, passed->count) = check;
 	}
@@ -167,7 +169,7 @@ static const struct port_check *failed_page(const struct rollout *r, const struc
 		const struct port_check *result =
 			result_of(r, c, answers_old_port(r, c, c->expected->items[i].port));
 
-		if (result && result->host && !port_check_has_page(result))
+		if (result && result->host && !page_works(result->status))
 			return result;
 	}
 	return NULL;

@@ -38,7 +38,7 @@ static void warn_image_data(struct rollout *r, const struct instance *instance, 
 				       instance->service, path);
 
 		if (!strv_contains(*warned, text))
-			rollout_note(r, "warning: the copy lacks %s, which is in no volume", text);
+			rollout_warn(r, "the copy lacks %s, which is in no volume", text);
 		strv_push_unique(warned, text);
 	}
 }

@@ -10,9 +10,9 @@ static void note_taken(struct rollout *r, const struct move *move, const struct 
 {
 	const char *volume = move->volume->name, *machine = move->survey.to;
 
-	rollout_note(
+	rollout_warn(
 		r,
-		"warning: the copy of volume %s stays on machine %s, because it may have "
+		"the copy of volume %s stays on machine %s, because it may have "
 		"writes that %s lacks; %s%sto delete it, run `ployzctl volume rm %s/%s --on %s "
 		"--generation %lld`",
 		volume, machine, move->survey.original, step->hint ?: "", step->hint ? "; " : "",

@@ -152,6 +152,19 @@ enum phase_result answers_take_miss(struct rollout *r, struct candidate *c,
 			     miss->text);
 }
 
+/* --- the status of the page, with which a failover compares */
+
+/* One request suffices for a page that works. A release with --no-port-check may end that. */
+bool answers_wants_page(const struct rollout *r, const struct candidate *c)
+{
+	const struct head_service *before =
+		r->base ? head_service(r->base, c->service->name) : NULL;
+
+	return answers_may_be_waived(r) && !c->page_status && !c->finished &&
+	       service_page_port(c->service) &&
+	       (!before || !page_works(before->page_status) || r->request->no_port_check);
+}
+
 /* --- a kept proxy, whose page shows whether the application behind it works */
 
 const struct candidate *answers_upstream(const struct rollout *r, const struct candidate *c)
@@ -172,18 +185,18 @@ enum phase_result answers_take_page(struct rollout *r, struct candidate *c,
 				    const struct port_check *failed)
 {
 	const struct candidate *upstream = answers_upstream(r, c);
-	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *fault = NULL, *text = NULL;
 	const bool lasts = take_error(r, c,
 				      failed && failed->status == ERROR_STATUS &&
 					      !crashes_are_excused(r, upstream));
 
 	if (!failed)
 		return PHASE_DONE;
-	if (failed->status)
-		text = xasprintf("now answers GET / on port %lld with status %lld",
-				 (long long)failed->port, (long long)failed->status);
-	else
-		text = xasprintf("no longer answers GET / on port %lld", (long long)failed->port);
+	fault = page_fault(&(struct page_change){ .service = c->service,
+						  .port = failed->port,
+						  .before = PAGE_WORKED,
+						  .status = failed->status });
+	text = xasprintf("now %s", fault);
 	if (r->now_usec - r->phase_usec >= SHOW_FIRST_USEC)
 		show(r, c, text);
 	if (!lasts && r->now_usec - r->phase_usec < candidate_ready_usec(upstream))

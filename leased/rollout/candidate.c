@@ -239,11 +239,11 @@ void candidate_take_finish(struct rollout *r, struct candidate *c, const struct 
 	if (!c->finished || instance->job || instance->exit_code <= 0 || c->failed)
 		return;
 	c->failed = true;
-	rollout_note(
-		r, "warning: service %s exited with %lld; continuing%s; see `ployzctl logs %s/%s`",
-		c->service->name, (long long)instance->exit_code,
-		reruns_has(r, c->service) ? "" : ", because it has succeeded on this data before",
-		r->ns, c->service->name);
+	rollout_warn(r, "service %s exited with %lld; continuing%s; see `ployzctl logs %s/%s`",
+		     c->service->name, (long long)instance->exit_code,
+		     reruns_has(r, c->service) ? ""
+					       : ", because it has succeeded on this data before",
+		     r->ns, c->service->name);
 }
 
 static enum phase_result wait_for_engine(struct rollout *r, struct candidate *c, int64_t silent_ms)

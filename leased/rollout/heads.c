@@ -214,11 +214,14 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		    !streq(c->service->name, wanted->name))
 			continue;
 		add_slot(rollout, service, c);
+		service->page_status = c->page_status ?: service->page_status;
 		service->may_fail |= (c->failed && !reruns_has(rollout, wanted)) ||
 				     ((c->action == SLOT_KEEP || c->slot->finished) && before &&
 				      before->may_fail);
 	}
 	reruns_record(rollout, wanted, before, service);
+	if (before && !service->page_status)
+		service->page_status = before->page_status;
 	if (before)
 		service->replaced =
 			head_service_gone(before, service) ?: strv_copy(before->replaced);

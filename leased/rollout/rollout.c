@@ -18,29 +18,18 @@ bool rollout_recovers(const struct rollout *r)
 	return operation_has(r->request->verb, TRAIT_RECOVERS);
 }
 
-void rollout_note(struct rollout *r, const char *format, ...)
+void rollout_send_note(struct rollout *r, struct progress note, const char *format, ...)
 {
-	_cleanup_free_ char *text = NULL;
-	struct progress progress = { .kind = PROGRESS_NOTE, .slot = -1 };
+	_cleanup_free_ char *text = NULL, *message = NULL;
 	va_list args;
 
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
-	progress.message = text;
-	r->ops->progress(r, &progress);
-}
-
-void rollout_note_absent(struct rollout *r, const char *machine, const char *format, ...)
-{
-	struct progress progress = { .kind = PROGRESS_NOTE, .slot = -1, .absent = (char *)machine };
-	va_list args;
-
-	va_start(args, format);
-	progress.message = xvasprintf(format, args);
-	va_end(args);
-	r->ops->progress(r, &progress);
-	free(progress.message);
+	note.kind = PROGRESS_NOTE;
+	note.slot = -1;
+	note.message = message = xasprintf("%s%s", note.warns ? "warning: " : "", text);
+	r->ops->progress(r, &note);
 }
 
 void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_state state,

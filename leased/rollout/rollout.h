@@ -55,10 +55,13 @@ enum phase_result rollout_poll_read(struct rollout *rollout);
 /* Returns the lineage (borrowed) with which the namespace is deployed, or NULL. */
 const struct lineage *rollout_lineage(const struct rollout *rollout);
 bool rollout_is_internal(const struct rollout *rollout);
-void rollout_note(struct rollout *rollout, const char *format, ...) _printf_(2, 3);
-/* The same for a note that the rollout continues without a machine. */
-void rollout_note_absent(struct rollout *rollout, const char *machine, const char *format, ...)
+void rollout_send_note(struct rollout *rollout, struct progress note, const char *format, ...)
 	_printf_(3, 4);
+#define rollout_note(r, ...) rollout_send_note(r, (struct progress){}, __VA_ARGS__)
+#define rollout_warn(r, ...) rollout_send_note(r, (struct progress){ .warns = true }, __VA_ARGS__)
+/* A note that the rollout continues without a machine. */
+#define rollout_note_absent(r, machine, ...) \
+	rollout_send_note(r, (struct progress){ .absent = (char *)(machine) }, __VA_ARGS__)
 /* Sets and reports the record's phase. */
 void rollout_phase(struct rollout *rollout, enum deploy_phase phase, const char *note);
 void rollout_slot(struct rollout *rollout, const struct candidate *candidate,
@@ -126,6 +129,8 @@ bool crashes_are_excused(const struct rollout *r, const struct candidate *c);
 bool answers_may_be_waived(const struct rollout *r);
 /* Whether a route of the service is known to carry HTTP. */
 bool answers_is_site(const struct service *service);
+/* Whether the commit should record the status of the new instance's page. */
+bool answers_wants_page(const struct rollout *r, const struct candidate *c);
 /* Returns the tests of the candidate's ports, or NULL. The caller owns them. */
 struct port_checks *answers_list(const struct rollout *r, const struct candidate *c);
 /* Returns the port of the old instance that corresponds to this one of the candidate. */

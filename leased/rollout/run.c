@@ -145,16 +145,15 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	else
 		run->result = ran->state == RAN_DONE ? EFFECT_DONE : EFFECT_UNFINISHED;
 	if (ran->state == RAN_FAILED && run->exited && has_succeeded_before(r)) {
-		rollout_note(r,
-			     "warning: pre_deploy of service %s exited with %lld; the rollback "
+		rollout_warn(r,
+			     "pre_deploy of service %s exited with %lld; the rollback "
 			     "continues, because the command has succeeded on this data before",
 			     service, (long long)ran->exit_code);
 		run->state = RUN_DONE;
 		return PHASE_DONE;
 	}
 	if (ran->state == RAN_FAILED && reruns_has(r, run->where->service)) {
-		rollout_note(r,
-			     "warning: pre_deploy of service %s failed: %s; the failover continues",
+		rollout_warn(r, "pre_deploy of service %s failed: %s; the failover continues",
 			     service, ran->reason ?: "no reason given");
 		run->state = RUN_DONE;
 		return PHASE_DONE;

@@ -262,6 +262,7 @@ struct candidate {
 	char *shown_miss;      /* the last failure of its probe that was reported, or NULL */
 	uint64_t shown_usec;   /* when that was */
 	uint64_t error_usec;   /* since when its page has had status 500; 0: it has not */
+	int64_t page_status;   /* as in struct head_service; 0: it was not requested */
 	bool error_page;       /* it has that status now, even if that is excused */
 	uint64_t listens_usec; /* since when it listens without being ready; 0: it does not */
 	bool filled;	       /* a container of its image has been requested to fill its volumes */

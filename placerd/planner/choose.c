@@ -37,14 +37,6 @@ static void count_slots(const struct placing *placing)
 	}
 }
 
-static bool wants_data(const struct service *service)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].volume)
-			return true;
-	return false;
-}
-
 static void add_region(const struct planning *planning, const char *machine, char ***regions)
 {
 	const struct host *host = host_find(planning, machine);
@@ -79,7 +71,7 @@ static char **data_regions(const struct placing *placing)
 	for (char **name = names; name && *name; name++) {
 		const struct placing *other = plan_placing(placing->planning, *name);
 
-		if (other && wants_data(other->service))
+		if (other && service_has_volume(other->service))
 			add_regions(other, &regions);
 	}
 	return regions;
@@ -115,7 +107,8 @@ static int capacity_used(const struct host *host)
 
 static void score_host(struct placing *placing, struct host *host, struct score *ret)
 {
-	enum region_role suits = wants_data(placing->service) ? REGION_HOME_DATA : REGION_COMPUTE;
+	enum region_role suits =
+		service_has_volume(placing->service) ? REGION_HOME_DATA : REGION_COMPUTE;
 
 	*ret = (struct score){ .host = host, .on_machine = host->on_machine };
 	if (placing->service->placement.spread == SPREAD_ZONE)

@@ -63,8 +63,9 @@ static void warn_unreachable(struct planning *planning)
 			continue;
 		strv_push(&planning->plan->unreachable, xstrdup(view->member->id));
 		plan_warn(planning, WARNING_MACHINE_UNREACHABLE, OBJECT_OF(view->member->id),
-			  NEXT_NONE, "machine %s did not answer: %s", view->member->id,
-			  view->probe_error ? view->probe_error : "reason unknown");
+			  NEXT_NONE, "machine %s %s%s%s", view->member->id,
+			  host_absence(&planning->hosts[i]), view->probe_error ? ": " : "",
+			  view->probe_error ?: "");
 	}
 }
 

@@ -419,8 +419,11 @@ const char *diff_why_kept(const struct placing *placing);
 /* Fills the plan's `near`. Call it last: the change that it adds must cause no other. */
 void diff_traffic(struct planning *planning);
 
-/* --- emptied.c, protection.c */
+/* --- emptied.c, left-data.c, protection.c */
 
+/* Whether the request names the id of the image, as one for a stored revision does. */
+bool placing_has_given_image(const struct placing *placing);
+void left_data_warn(struct planning *planning);
 /* Warns about new volumes at paths that have data. Call it after volumes_plan(). */
 void emptied_warn(struct planning *planning);
 /* `was` is the committed route of the same key, or NULL. */

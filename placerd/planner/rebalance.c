@@ -40,14 +40,6 @@ struct step {
 	int gains[GAIN_COUNT];
 };
 
-static bool has_volume(const struct service *service)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].volume)
-			return true;
-	return false;
-}
-
 /* A new instance would repeat the work of a service that has finished, or lack the data in its
  * image's VOLUME. */
 static bool may_move(const struct planning *planning, const struct slot *slot)
@@ -271,7 +263,7 @@ void rebalance_plan(struct planning *planning)
 
 		if (placing->service->replicas == REPLICAS_GLOBAL)
 			complete_global(placing);
-		else if (has_volume(placing->service) || planning->input->relocation->heal)
+		else if (service_has_volume(placing->service) || planning->input->relocation->heal)
 			continue;
 		else if (service_stays_bound(placing->service) || placing->path)
 			warn_bound(placing);

@@ -104,6 +104,7 @@ struct ployzctl {
 	void *interrupted_data;
 	bool moves;		    /* the verb calls session_move() after the loss of its host */
 	bool in_steps;		    /* see screen_result() */
+	bool hides_results;	    /* the deploys and deletions of those steps print no result */
 	char **next_steps;	    /* see screen_next() */
 	bool is_restricted;	    /* the last result of await_restriction() */
 	uint64_t access_until_usec; /* CLOCK_BOOTTIME; until then, that result is not checked again

@@ -80,6 +80,10 @@ struct command {
 	char **words;		 /* the arguments; ends with NULL, and is never NULL itself */
 	void *options;		 /* the struct that the verb's options describe */
 	struct config_row *rows; /* the options in that struct */
+	/* Set by a verb that runs this one as a step, or NULL. It is called after the checks and
+	 * before the first change, and returns 0 or the exit code with which the step ends. */
+	int (*proceed)(void *userdata);
+	void *userdata;
 };
 struct verb {
 	const char *name;      /* one or two words, such as `ns show` */

@@ -67,8 +67,6 @@ const struct codec_schema alert_delivery_schema = SCHEMA(alert_delivery);
 static const struct codec_field alert_problem_fields[] = {
 	FIELD(struct alert_problem, problem, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &problem_schema),
-	FIELD(struct alert_problem, brief, CODEC_POINTER, .schema = &problem_brief_schema,
-	      .note = "what a chat shows differently"),
 	FLAG(struct alert_problem, present, "the last check that could see it has found it"),
 	FLAG(struct alert_problem, open, "it was announced, and its end was not"),
 	FLAG(struct alert_problem, repeated, "the last announcement was a reminder"),

@@ -57,10 +57,9 @@ DEFINE_MODEL(alert_delivery);
 /* The members named *_ms count down to 0; see alert_memory_advance(). */
 struct alert_problem {
 	struct problem problem;
-	struct problem_brief *brief; /* NULL: a chat shows the problem as it is */
-	bool present;		     /* the last check that could see the problem has found it */
-	bool open;		     /* it was announced, and its end was not */
-	bool repeated;		     /* the last announcement was a reminder */
+	bool present;	   /* the last check that could see the problem has found it */
+	bool open;	   /* it was announced, and its end was not */
+	bool repeated;	   /* the last announcement was a reminder */
 	bool cause_ended;  /* the open problem keeps its former cause until `wait_ms` is over */
 	bool redundant;	   /* see alert_repeats_outage(); a chat does not get it */
 	bool unshared;	   /* `open` or `owed` has changed since the store was written */

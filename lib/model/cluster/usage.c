@@ -90,10 +90,27 @@ static const struct codec_field stored_images_fields[] = {
 };
 const struct codec_schema stored_images_schema = SCHEMA(stored_images);
 
+static const struct codec_field image_needs_request_fields[] = {
+	FIELD(struct image_needs_request, keep, CODEC_INT, .flags = CODEC_OMIT, .max = 1000,
+	      .note = "revisions of each namespace; without it 3, and the answer lacks revisions"),
+	FIELD_END,
+};
+const struct codec_schema image_needs_request_schema = SCHEMA(image_needs_request);
+
+static const struct codec_field revision_images_fields[] = {
+	FIELD(struct revision_images, revision, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "NAMESPACE@NUMBER"),
+	FIELD(struct revision_images, images, CODEC_STRV, .note = "ids and names"),
+	FIELD_END,
+};
+static const struct codec_schema revision_images_schema = SCHEMA(revision_images);
+
 static const struct codec_field image_needs_fields[] = {
 	FIELD(struct image_needs, current, CODEC_STRV,
 	      .note = "the ids and names in the revisions that run, or have a snapshot or standby"),
 	FIELD(struct image_needs, earlier, CODEC_STRV, .note = "those that only rollbacks need"),
+	FIELD_LIST(struct image_needs, revisions, n_revisions, CODEC_LIST, &revision_images_schema,
+		   .note = "the same images, by the revisions that need them"),
 	FIELD_END,
 };
 const struct codec_schema image_needs_schema = SCHEMA(image_needs);

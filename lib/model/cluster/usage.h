@@ -54,10 +54,19 @@ struct stored_images { /* agentd.image.list */
 	struct stored_image *images;
 	size_t n_images;
 };
-struct image_needs {	/* placerd.image.needs */
+struct image_needs_request { /* placerd.image.needs */
+	int64_t keep;	     /* revisions of each namespace; 0: the default, and no `revisions` */
+};
+struct revision_images {
+	char *revision; /* NAMESPACE@NUMBER */
+	char **images;	/* ids and names */
+};
+struct image_needs {
 	char **current; /* the ids and names in the revisions that run, or have a snapshot or
 			   standby */
 	char **earlier; /* those that only rollbacks need */
+	struct revision_images *revisions; /* the same images, by the revisions that need them */
+	size_t n_revisions;
 };
 struct image_ref { /* agentd.image.remove */
 	char *id;
@@ -69,6 +78,7 @@ DEFINE_MODEL(resource_use);
 DEFINE_MODEL(machine_usage);
 DEFINE_MODEL(stored_image);
 DEFINE_MODEL(stored_images);
+DEFINE_MODEL(image_needs_request);
 DEFINE_MODEL(image_needs);
 DEFINE_MODEL(image_ref);
 

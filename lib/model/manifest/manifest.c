@@ -596,6 +596,27 @@ bool service_mounts(const struct service *service, const char *volume)
 	return false;
 }
 
+bool service_has_volume(const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (service->mounts[i].volume)
+			return true;
+	return false;
+}
+
+bool service_is_sole_writer(const struct manifest *manifest, const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const struct mount *mount = &service->mounts[i];
+		const struct volume *volume =
+			mount->volume ? manifest_volume(manifest, mount->volume) : NULL;
+
+		if (volume && volume->mode == VOLUME_EXCLUSIVE && !mount->readonly)
+			return true;
+	}
+	return false;
+}
+
 bool service_binds(const struct service *service, const char *path)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
@@ -738,30 +759,12 @@ static char *hash_json(const json_t *json)
 }
 
 static char *const not_the_container[] = {
-	"replicas",
-	"routes",
-	"update",
-	"pull",
-	"placement",
-	"depends_on",
-	"pre_deploy",
-	"reachable_from",
-	"aliases",
-	"replace_with",
-	"depends_on_start",
-	"create_paths",
-	"traffic",
-	"follow_addresses",
-	"check_ports",
-	"movable",
-	"compose_project",
-	"compose_networks",
-	"overlap",
-	"after_commit",
-	"remembered",
-	"backup_exclude",
-	"rehearsal_test",
-	NULL,
+	"replicas",	   "routes",	       "update",	   "pull",
+	"placement",	   "depends_on",       "pre_deploy",	   "reachable_from",
+	"aliases",	   "replace_with",     "depends_on_start", "create_paths",
+	"traffic",	   "follow_addresses", "check_ports",	   "movable",
+	"compose_project", "compose_networks", "overlap",	   "after_commit",
+	"remembered",	   "backup_exclude",   "rehearsal_test",   NULL,
 };
 
 bool service_key_is_outside(const char *key)

@@ -25,7 +25,7 @@
 /* Limit for the start period and for the timeout of an image's HEALTHCHECK. */
 #define READY_IMAGE_MAX_USEC (1800 * 1000000ull)
 #define READY_PERIOD_MAX_USEC (86400 * 1000000ull) /* for `ready.start_period` */
-#define READY_PATH_BYTES "/%?&=+,;:@!$'()*" /* are not escaped in `ready.http.path` */
+#define READY_PATH_BYTES "/%?&=+,;:@!$'()*"	   /* are not escaped in `ready.http.path` */
 #define REPLICAS_MAX 1000
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
@@ -320,6 +320,9 @@ const struct port *service_port(const struct service *service, const char *name)
 /* Whether the entry adds `::` to one of the service that has the same ports on 0.0.0.0. */
 bool publish_is_twin(const struct service *service, const struct publish *publish);
 bool service_mounts(const struct service *service, const char *volume);
+bool service_has_volume(const struct service *service);
+/* Whether the service can write to an exclusive volume, as a database does. */
+bool service_is_sole_writer(const struct manifest *manifest, const struct service *service);
 /* Whether the service mounts exactly this host path. */
 bool service_binds(const struct service *service, const char *path);
 /* Whether its containers are on the containers' network. */

@@ -142,11 +142,6 @@ static const struct codec_field port_checks_fields[] = {
 };
 const struct codec_schema port_checks_schema = SCHEMA(port_checks);
 
-bool port_check_has_page(const struct port_check *check)
-{
-	return check->status > 0 && check->status < 500;
-}
-
 static const struct codec_field agent_start_fields[] = {
 	COMMAND_FIELDS(struct agent_start),
 	FIELD(struct agent_start, instance, CODEC_STRING, .flags = CODEC_REQUIRED),

@@ -124,8 +124,6 @@ struct port_checks {
 };
 DEFINE_MODEL(port_check);
 DEFINE_MODEL(port_checks);
-/* Whether `GET /` has got a status below 500. */
-bool port_check_has_page(const struct port_check *check);
 /* agentd.start: a repeated request returns the instance and does not create a second container. */
 struct agent_start {
 	struct agent_command command;
@@ -252,8 +250,8 @@ struct agent_listed {
 	uint64_t disk;
 	uint64_t disk_free;
 	uint64_t image_disk, image_disk_free; /* 0 unless the images are on another disk */
-	bool btrfs;		    /* it has a pool for volumes with that driver */
-	struct instance *instances; /* includes candidates and stopped instances */
+	bool btrfs;			      /* it has a pool for volumes with that driver */
+	struct instance *instances;	      /* includes candidates and stopped instances */
 	size_t n_instances;
 	struct reservation *reservations;
 	size_t n_reservations;

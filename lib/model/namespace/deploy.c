@@ -364,6 +364,8 @@ static const struct codec_field progress_fields[] = {
 	FIELD(struct progress, message, CODEC_STRING),
 	FIELD(struct progress, absent, CODEC_STRING,
 	      .note = "in a note: the deploy continues without this machine"),
+	FIELD(struct progress, warns, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the note is a warning"),
 	FIELD(struct progress, heading, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "in a note: it introduces the lines of output that follow"),
 	FIELD(struct progress, stream, CODEC_STRING,

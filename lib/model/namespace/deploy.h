@@ -256,6 +256,7 @@ struct progress {
 	int state; /* enum progress_state */
 	char *message;
 	char *absent;	    /* the machine without which a note says that the deploy continues */
+	bool warns;	    /* the note is a warning */
 	bool heading;	    /* the note introduces the lines of output that follow it */
 	char *stream;	    /* source of a line of output: stdout or stderr */
 	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */

@@ -133,19 +133,6 @@ static void drop_traffic(const struct lineage *lineage, struct service *service,
 	service->n_publish = 0;
 }
 
-static bool is_sole_writer(const struct manifest *manifest, const struct service *service)
-{
-	for (size_t i = 0; i < service->n_mounts; i++) {
-		const struct mount *mount = &service->mounts[i];
-		const struct volume *volume =
-			mount->volume ? manifest_volume(manifest, mount->volume) : NULL;
-
-		if (volume && volume->mode == VOLUME_EXCLUSIVE && !mount->readonly)
-			return true;
-	}
-	return false;
-}
-
 static void protect_route(const struct lineage *lineage, struct route_options *options,
 			  int64_t version)
 {
@@ -185,7 +172,7 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 
 		drop_traffic(lineage, service, &omitted);
 		if (lineage->replicas && service->replicas && !service->schedule &&
-		    !is_sole_writer(manifest, service))
+		    !service_is_sole_writer(manifest, service))
 			service->replicas = lineage->replicas;
 		if (!lineage->machine)
 			continue;

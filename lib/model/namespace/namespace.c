@@ -69,6 +69,8 @@ static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, unmigrated, CODEC_STRING,
 	      .note = "pre_deploy or once, if a failover has not been able to repeat that "
 		      "migration"),
+	FIELD(struct head_service, page_status, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "of GET / when a release last requested it"),
 	FIELD(struct head_service, replaced, CODEC_STRV,
 	      .note = "the instances that were last replaced or removed"),
 	FIELD_END,

@@ -52,6 +52,7 @@ struct head_service {
 	/* The key, `pre_deploy` or `once`, of a migration that a failover had to repeat, and that
 	 * has not succeeded since; otherwise NULL. */
 	char *unmigrated;
+	int64_t page_status; /* of `GET /` when a release last requested it; 0: not known */
 	char **replaced; /* the instances that were last replaced or removed; the log may drop them
 			  */
 };

@@ -68,8 +68,8 @@ static char *label_of(const struct published_port *port)
 }
 
 /* Whether the entry at `index` of the service's `publish` is the next one of the range. */
-static bool continues(const struct published_port *range, const struct service *service,
-		      size_t index)
+static bool extends_range(const struct published_port *range, const struct service *service,
+			  size_t index)
 {
 	const struct publish *entry = &service->publish[index];
 
@@ -92,7 +92,7 @@ void published_add(struct published_ports *list, const char *ns, const struct se
 						 .address = xstrdup(entry->address),
 						 .loopback = is_loopback(entry->address),
 						 .machines = strv_copy(machines) };
-		while (i < service->n_publish && continues(port, service, i))
+		while (i < service->n_publish && extends_range(port, service, i))
 			port->last = service->publish[i++].host_port;
 		port->label = label_of(port);
 		strv_sort(port->machines);

@@ -9,9 +9,11 @@
 
 static const struct {
 	enum problem_source source;
+	enum problem_harm harm;
 	const char *name, *form;
 } kinds[] = {
-#define PROBLEM_KIND(id, source, name, object) { FOUND_IN_##source, name, object },
+#define PROBLEM_KIND(id, source, harm, name, object) \
+	{ FOUND_IN_##source, HARM_##harm, name, object },
 #include "lib/model/problem/problems.def"
 #undef PROBLEM_KIND
 };
@@ -45,20 +47,14 @@ static const struct codec_field problem_fields[] = {
 	FIELD(struct problem, device, CODEC_STRING, .note = "the file system of a disk"),
 	FIELD(struct problem, cause, CODEC_POINTER, .schema = &problem_cause_schema,
 	      .note = "the problem from which it follows"),
+	FIELD(struct problem, branch, CODEC_STRING, .note = "its namespace, if that is a branch"),
+	FIELD(struct problem, scheduled, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a schedule will repair it soon, and has not tried yet"),
+	FIELD(struct problem, mergeable, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "one sentence can state it together with others of its kind"),
 	FIELD_END,
 };
 const struct codec_schema problem_schema = SCHEMA(problem);
-
-static const struct codec_field problem_brief_fields[] = {
-	FIELD(struct problem_brief, branch, CODEC_STRING,
-	      .note = "the namespace of the problem, if that is a branch"),
-	FIELD(struct problem_brief, what, CODEC_STRING, .note = "replaces that of the problem"),
-	FIELD(struct problem_brief, next, CODEC_STRING, .note = "replaces that of the problem"),
-	FIELD(struct problem_brief, scheduled, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "a schedule will repair it soon, and has not tried yet"),
-	FIELD_END,
-};
-const struct codec_schema problem_brief_schema = SCHEMA(problem_brief);
 
 static const struct codec_field problem_list_fields[] = {
 	FIELD_LIST(struct problem_list, problems, n_problems, CODEC_LIST, &problem_schema),
@@ -82,6 +78,14 @@ enum problem_kind problem_kind_of(const struct problem *problem)
 		if (streq(kinds[i].name, problem->kind))
 			return (enum problem_kind)i;
 	return PROBLEM_UNKNOWN;
+}
+
+enum problem_harm problem_harm_of(const struct problem *problem)
+{
+	const enum problem_kind kind = problem_kind_of(problem);
+
+	/* A disk that is only nearly full has no severity. */
+	return kind == PROBLEM_DISK_FULL && !problem->severity ? HARM_RISK : kinds[kind].harm;
 }
 
 static const char *after_part(const char *object)
@@ -223,6 +227,15 @@ void problem_date(struct problem *problem, const char *since)
 char *problem_text(const struct problem *problem)
 {
 	return next_append(problem->what, problem->next);
+}
+
+json_t *problem_list_json(const struct problem_list *problems)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < problems->n_problems; i++)
+		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
+	return list;
 }
 
 void problem_list_extend(struct problem_list *list, const struct problem_list *more)

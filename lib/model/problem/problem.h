@@ -10,7 +10,7 @@
 #define PROBLEM_VARIABLE "X_PLOYZ_PROBLEMS="
 
 enum problem_kind {
-#define PROBLEM_KIND(id, source, name, object) PROBLEM_##id,
+#define PROBLEM_KIND(id, source, harm, name, object) PROBLEM_##id,
 #include "lib/model/problem/problems.def"
 #undef PROBLEM_KIND
 };
@@ -38,6 +38,19 @@ enum problem_source {
 	FOUND_IN_RISK, /* the planned recoveries of the protected volumes */
 };
 enum problem_source problem_kind_source(enum problem_kind kind);
+
+/* What a problem harms. Reports have this order. */
+enum problem_harm {
+	HARM_OUTAGE,  /* a site is down */
+	HARM_ERRORS,  /* its visitors get errors */
+	HARM_STORE,   /* the store has lost entries, so that other steps would be refused */
+	HARM_ROUTE,   /* some visitors may not reach a site */
+	HARM_LOSS,    /* data is lost, or cannot be written */
+	HARM_RISK,    /* data lacks its protection */
+	HARM_MACHINE, /* a machine or the quorum is lost */
+	HARM_OTHER,
+	HARM_BRANCH, /* of no kind; a report gives it to the problems of a branch */
+};
 
 /* The parts of an object, in the form that the row of its kind states. A NULL ends them. */
 #define OBJECT_OF(...) ((const char *const[]){ __VA_ARGS__, NULL })
@@ -70,6 +83,9 @@ struct problem {
 	int64_t severity; /* rises when the problem becomes worse, which is announced again */
 	bool local;	  /* as in struct next_step */
 	bool generic;	  /* likewise */
+	char *branch;	  /* the problem's namespace if that is a branch, or NULL */
+	bool scheduled;	  /* a schedule will repair it soon, and has not tried yet */
+	bool mergeable;	  /* `what` has no detail that one sentence about several would lack */
 	bool log;	  /* log when the problem appears and clears; not encoded */
 };
 
@@ -78,19 +94,13 @@ struct problem_list {
 	size_t n_problems;
 };
 
-/* What a terminal, the page and a chat show differently from the problem's own texts. */
-struct problem_brief {
-	char *branch;	   /* the problem's namespace if that is a branch, or NULL */
-	char *what, *next; /* NULL: that of the problem */
-	bool scheduled;	   /* a schedule will repair it soon, and has not tried yet */
-};
-DEFINE_MODEL(problem_brief);
 DEFINE_MODEL(problem);
 DEFINE_MODEL(problem_list);
 DEFINE_MODEL(problem_cause);
 
 /* Returns PROBLEM_UNKNOWN for a kind of another version. */
 enum problem_kind problem_kind_of(const struct problem *problem);
+enum problem_harm problem_harm_of(const struct problem *problem);
 /* Returns the part of the object that the kind's form calls `name`, such as "NAMESPACE", or NULL.
  * The last part of a form keeps its slashes. The caller owns the result. */
 char *problem_part(const struct problem *problem, const char *name);
@@ -120,6 +130,8 @@ struct problem *problem_find(const struct problem_list *list, const struct probl
 /* `WHAT; NEXT STEP`; owned by the caller. */
 char *problem_text(const struct problem *problem);
 
+/* Returns a new array. */
+json_t *problem_list_json(const struct problem_list *problems);
 /* Appends copies of the problems in `more`. */
 void problem_list_extend(struct problem_list *list, const struct problem_list *more);
 /* Sets the start time of each problem in `list` from `before`, or to `now_usec` (CLOCK_REALTIME) if

@@ -264,12 +264,12 @@ static void take_port(struct directives *list, const char *file, const char *res
 static bool begins_middleware(const char *word, char path[WORD_BYTES])
 {
 	const char *key = strcasestr(word, "ipAllowList") ?: strcasestr(word, "ipWhiteList") ?: strcasestr(word, "sourceCriterion");
-	const bool continues = key && key > word && strchr(key, '.') &&
-			       strncmp(word, path, (size_t)(key - word)) == 0;
+	const bool has_same_path = key && key > word && strchr(key, '.') &&
+				   strncmp(word, path, (size_t)(key - word)) == 0;
 
 	if (key)
 		memcpy(path, word, WORD_BYTES);
-	return key && !continues;
+	return key && !has_same_path;
 }
 
 void address_rules_read(struct directives *list, const char *file, const char *text, size_t size)

@@ -110,15 +110,26 @@ int64_t service_page_port(const struct service *service)
 	return number;
 }
 
-/* A port that only seems to speak HTTP may have another protocol, so it need not answer. */
-char *port_page_fault(const struct service *service, int64_t port, int64_t status)
+bool page_works(int64_t status)
 {
-	if (port_check_has_page(&(struct port_check){ .status = status }))
+	return status > 0 && status < 500;
+}
+
+char *page_fault(const struct page_change *change)
+{
+	const int64_t before = change->before, status = change->status;
+	const bool has_vanished =
+		change->is_same_code && page_works(before) && before < 400 && status >= 400;
+
+	if ((before != PAGE_UNKNOWN && !page_works(before)) ||
+	    (page_works(status) && !has_vanished))
 		return NULL;
 	if (status)
-		return xasprintf("it answers GET / on port %lld with status %lld", (long long)port,
-				 (long long)status);
-	if (port_speaks_http(service, port, HTTP_DECLARED))
-		return xasprintf("it does not answer GET / on port %lld", (long long)port);
-	return NULL;
+		return xasprintf("answers GET / on port %lld with status %lld",
+				 (long long)change->port, (long long)status);
+	/* A port that only seems to speak HTTP may have another protocol. */
+	if (before == PAGE_UNKNOWN &&
+	    !port_speaks_http(change->service, change->port, HTTP_DECLARED))
+		return NULL;
+	return xasprintf("does not answer GET / on port %lld", (long long)change->port);
 }

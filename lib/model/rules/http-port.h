@@ -1,4 +1,5 @@
-/* Decides which TCP ports of a service speak plain HTTP/1, and may therefore get `GET /`. */
+/* Decides which TCP ports of a service speak plain HTTP/1, and may therefore get `GET /`, and
+ * judges the answers. */
 #ifndef PLOYZ_MODEL_HTTP_PORT_H
 #define PLOYZ_MODEL_HTTP_PORT_H
 
@@ -21,8 +22,21 @@ const char *port_page_host(const struct service *service, int64_t number);
 /* Returns the first port with a page that a route or `publish` offers to clients, or 0. A port with
  * an HTTP route comes before a guess. */
 int64_t service_page_port(const struct service *service);
-/* Returns why this answer to `GET /` shows that the site does not work, or NULL. A `status` of 0
- * means no answer. The caller owns the result. */
-char *port_page_fault(const struct service *service, int64_t port, int64_t status);
+
+/* The status of a page that was not requested. That of one without an answer is 0. */
+constexpr int64_t PAGE_UNKNOWN = -1;
+constexpr int64_t PAGE_WORKED = 200; /* stands for any status for which page_works() holds */
+
+/* The answers to `GET /` on a port, before and after a change. */
+struct page_change {
+	const struct service *service;
+	int64_t port;
+	int64_t before, status;
+	bool is_same_code; /* so that the page cannot have got a login, or have moved */
+};
+bool page_works(int64_t status);
+/* Returns how the change has broken the page, such as `does not answer GET / on port 80`, or NULL.
+ * A page that failed before may fail again. The caller owns the result. */
+char *page_fault(const struct page_change *change);
 
 #endif

@@ -109,7 +109,7 @@ static void add_copies(struct need_walk *walk, const struct machine_copies *mach
 
 /* --- revisions */
 
-bool image_revision_counts(const char *verb)
+static bool revision_counts(const char *verb)
 {
 	return operation_has(verb, TRAIT_COUNTS_FOR_ROLLBACK) && !operation_has(verb, TRAIT_SCALES);
 }
@@ -123,25 +123,41 @@ static void add_rows(struct need_walk *walk, const struct head_revision *oldest_
 		if (!walk->n_rows || known->revision < walk->rows[walk->n_rows - 1].revision)
 			*array_add(walk->rows, walk->n_rows) =
 				(struct walked_revision){ known->revision, known->release,
-							  image_revision_counts(known->verb) };
+							  revision_counts(known->verb) };
 	}
 }
 
+/* Adds the image to `names`, and to its revision if those are asked for. */
+static void add_image(const struct need_walk *walk, int64_t revision, const char *image,
+		      char ***names, struct image_needs *needs)
+{
+	_cleanup_free_ char *name = xasprintf("%s@%lld", walk->head->ns, (long long)revision);
+
+	strv_push_unique(names, xstrdup(image));
+	if (!walk->keep)
+		return;
+	if (!needs->n_revisions || !streq(needs->revisions[needs->n_revisions - 1].revision, name))
+		array_add(needs->revisions, needs->n_revisions)->revision = steal(name);
+	strv_push_unique(&needs->revisions[needs->n_revisions - 1].images, xstrdup(image));
+}
+
 void need_walk_begin(struct need_walk *walk, const struct head *head,
-		     const struct cluster_copies *copies, struct image_needs *needs)
+		     const struct cluster_copies *copies, int64_t keep, struct image_needs *needs)
 {
 	const struct head_revision own = head_own_revision(head);
 
 	*walk = (struct need_walk){
 		.head = head,
-		.left = IMAGE_KEEP_REVISIONS,
+		.keep = keep,
+		.left = keep ?: IMAGE_KEEP_REVISIONS,
 		.needs_all = head->open && operation_has(head->open->verb, TRAIT_GOES_BACK),
 	};
 	if (!head->revision || namespace_is_removed(head, copies))
 		return;
 	for (size_t i = 0; i < head->n_services; i++)
 		if (head->services[i].digest)
-			strv_push_unique(&needs->current, xstrdup(head->services[i].digest));
+			add_image(walk, head->revision, head->services[i].digest, &needs->current,
+				  needs);
 	for (size_t i = 0; i < copies->count; i++)
 		add_copies(walk, &copies->items[i]);
 	add_rows(walk, &own, 1);
@@ -189,12 +205,15 @@ int64_t need_walk_next(struct need_walk *walk)
 	return 0;
 }
 
-static void add_images(char ***names, const struct release *release)
+static void add_images(const struct need_walk *walk, const struct release *release, char ***names,
+		       struct image_needs *needs)
 {
+	const int64_t revision = walk->rows[walk->at].revision;
+
 	for (size_t i = 0; i < release->digests.count; i++)
-		strv_push_unique(names, xstrdup(release->digests.items[i].value));
+		add_image(walk, revision, release->digests.items[i].value, names, needs);
 	for (size_t i = 0; release->manifest && i < release->manifest->n_services; i++)
-		strv_push_unique(names, xstrdup(release->manifest->services[i].image));
+		add_image(walk, revision, release->manifest->services[i].image, names, needs);
 }
 
 void need_walk_take(struct need_walk *walk, const struct release *release,
@@ -204,10 +223,10 @@ void need_walk_take(struct need_walk *walk, const struct release *release,
 		/* A move repeats the release of an earlier revision, which may have no row. */
 		const bool copied = is_copied(walk, release->revision, end_of_row(walk));
 
-		if (copied || walk->left == IMAGE_KEEP_REVISIONS)
-			add_images(&needs->current, release);
+		if (copied || walk->left == (walk->keep ?: IMAGE_KEEP_REVISIONS))
+			add_images(walk, release, &needs->current, needs);
 		else if (is_needed(walk))
-			add_images(&needs->earlier, release);
+			add_images(walk, release, &needs->earlier, needs);
 		/* A row without a release ends the range of the one before it. */
 		if (release->revision < walk->rows[walk->n_rows - 1].revision)
 			*array_add(walk->rows, walk->n_rows) =

@@ -27,17 +27,15 @@ bool image_has_only_names(const struct stored_image *image, char *const *names);
 /* Whether nothing is left of the namespace, also on silent machines, so that it needs no image. */
 bool namespace_is_removed(const struct head *head, const struct cluster_copies *copies);
 
-/* Whether a revision with this verb counts among the last ones, whose images are kept. */
-bool image_revision_counts(const char *verb);
-
 /* Goes through the revisions of a namespace, newest first. */
 struct need_walk {
 	const struct head *head;
 	struct walked_revision {
 		int64_t revision, release;
-		bool counts; /* as from image_revision_counts() */
+		bool counts; /* among the last ones, whose images are kept */
 	} *rows;
 	size_t n_rows, at;
+	int64_t keep;	 /* as in struct image_needs_request */
 	int64_t left;	 /* revisions that are still needed for rollbacks */
 	bool needs_all;	 /* it is not known which ones are needed */
 	int64_t *copied; /* the revisions of the snapshots and the standbys */
@@ -45,7 +43,7 @@ struct need_walk {
 };
 /* Borrows `head`, and adds the ids of its services to `needs`. */
 void need_walk_begin(struct need_walk *walk, const struct head *head,
-		     const struct cluster_copies *copies, struct image_needs *needs);
+		     const struct cluster_copies *copies, int64_t keep, struct image_needs *needs);
 /* Returns the sequence of the release that need_walk_take() must get next, or 0 at the end. */
 int64_t need_walk_next(struct need_walk *walk);
 /* `release` is NULL if the store no longer has it. */

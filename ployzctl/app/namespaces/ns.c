@@ -251,7 +251,7 @@ static void add_revision(struct table *table, const struct ns_revision *item)
 }
 
 /* Prints the revisions as ranges, such as "3 to 7, 9". */
-static void print_lacking(const struct ns_history *history, enum revision_images images,
+static void print_lacking(const struct ns_history *history, enum revision_image_state images,
 			  const char *consequence)
 {
 	_cleanup_(strbuf_clear) struct strbuf ranges = STRBUF_INIT;

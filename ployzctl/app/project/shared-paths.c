@@ -4,7 +4,6 @@
 
 #include "lib/model/rules/mounts.h"
 
-#define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._+-"
 #define RENAMED "taken-over."
 
 static bool is_mounted(const struct manifest *manifest, const char *path)
@@ -48,34 +47,37 @@ static char **paths_of(const struct original *original, const struct manifest *m
 	return paths;
 }
 
-/* The file is only renamed, because the next deploy and the way back may need it. Returns NULL if
- * the label has no usable path. */
+/* The file is only renamed, because the next deploy and the way back may need it. */
 static char *rename_command(const char *file)
 {
-	const char *quote = file[strspn(file, PLAIN)] ? "'" : "";
-	const char *name = strrchr(file, '/');
+	const char *name = basename(file);
+	_cleanup_free_ char *renamed =
+		xasprintf("%.*s" RENAMED "%s", (int)(name - file), file, name);
+	_cleanup_free_ char *from = str_quote(file), *to = str_quote(renamed);
 
-	if (*file != '/' || strpbrk(file, "'`"))
-		return NULL;
-	return xasprintf("mv %s%s%s %s%.*s/" RENAMED "%s%s", quote, file, quote, quote,
-			 (int)(name - file), file, name + 1, quote);
+	return xasprintf("mv %s %s", from, to);
 }
 
-/* Returns false if a file of the container is not known. */
+/* Compose joins absolute paths with commas, which a path may contain too. So a comma ends a path
+ * only after the name of a YAML file. Returns false if a file of the container is not known. */
 static bool add_renames(char ***commands, const struct original *original)
 {
-	_cleanup_(strv_freep) char **files = strv_split(original->config_files ?: "", ",");
-	bool all = files && *files;
+	const char *start = original->config_files ?: "";
 
-	for (char **file = files; file && *file; file++) {
-		char *command = rename_command(*file);
+	for (const char *end = start; *start == '/'; end++) {
+		_cleanup_free_ char *file = xstrndup(start, (size_t)(end - start));
+		const char *suffix = strrchr(file, '.');
 
-		if (command)
-			strv_push_unique(commands, command);
-		else
-			all = false;
+		if (*end && (*end != ',' || !(streq(suffix, ".yaml") || streq(suffix, ".yml"))))
+			continue;
+		if (strstr(file, ",/"))
+			return false;
+		strv_push_unique(commands, rename_command(file));
+		if (!*end)
+			return true;
+		start = end + 1;
 	}
-	return all;
+	return false;
 }
 
 char **shared_paths_lines(const struct takeover *found, const struct manifest *manifest)

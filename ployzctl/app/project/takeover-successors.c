@@ -150,10 +150,11 @@ static void refuse_image(const struct project *project, const struct service *se
 		xasprintf("run `docker compose up -d --force-recreate --no-deps %s` on machine %s, "
 			  "which starts the present %s, and check the site",
 			  original->service, project->takeover.found->machine, original->image);
+	_cleanup_free_ char *path = xasprintf("services.%s.image", service->name);
 	size_t kept = 0;
 
 	for (size_t i = 0; i < plan->n_refusals; i++)
-		if (strstr(plan->refusals[i].message, original->digest))
+		if (streq(plan->refusals[i].path, path))
 			codec_clear(&plan_refusal_schema, &plan->refusals[i]);
 		else
 			plan->refusals[kept++] = plan->refusals[i];

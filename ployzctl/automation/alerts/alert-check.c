@@ -1,7 +1,7 @@
 /* `ployzctl alert check`: runs the checks of `doctor` for timerd, and calls the alerts' URLs. */
 #include "lib/model/manifest/privileges.h"
 #include "ployzctl/automation/alerts/alerts.h"
-#include "ployzctl/client/diagnosis/digest.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/secrets/secrets.h"
 #include "ployzctl/client/workload/pacing.h"
 
@@ -15,11 +15,6 @@
 
 /* --- the checks */
 
-static struct problem_brief *brief_of(const struct problem *problem, const void *status)
-{
-	return digest_brief(status, problem);
-}
-
 static void decide(struct alert_order *order, const struct status *status,
 		   const struct problem_list *problems, const char *now)
 {
@@ -29,7 +24,6 @@ static void decide(struct alert_order *order, const struct status *status,
 		.userdata = status,
 		.partial = !status->snapshot || status->snapshot->mirror,
 		.now = now,
-		.brief_of = brief_of,
 	};
 
 	alert_decide(order, &findings);

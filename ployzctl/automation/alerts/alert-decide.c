@@ -109,25 +109,18 @@ static void keep_names(char ***names, char *const *list, const char *but)
 /* A paused site counts too, because the checks report no other problem for it. */
 static bool fails_visitors(const struct problem *problem)
 {
-	return problem_is_site(problem) || problem_kind_of(problem) == PROBLEM_ROUTES_PAUSED;
+	return problem_harm_of(problem) <= HARM_ERRORS;
 }
 
 /* A failing site, a lost machine, and damage to any data but a branch's. */
 static bool is_urgent(const struct alert_problem *entry)
 {
-	static const enum problem_kind kinds[] = {
-		PROBLEM_MACHINE_UNREACHABLE, PROBLEM_MACHINE_ISOLATED,	 PROBLEM_STORE_NO_QUORUM,
-		PROBLEM_STORE_DAMAGED,	     PROBLEM_STORE_EMPTIED,	 PROBLEM_CHANGES_LOST,
-		PROBLEM_SECRET_LOST,	     PROBLEM_VOLUME_LOST,	 PROBLEM_VOLUME_BEHIND,
-		PROBLEM_VOLUME_REWOUND,	     PROBLEM_VOLUME_TWO_WRITERS, PROBLEM_ORIGINAL_RUNS,
-	};
+	const enum problem_harm harm = problem_harm_of(&entry->problem);
 
 	if (fails_visitors(&entry->problem))
 		return !entry->redundant;
-	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (kinds[i] == problem_kind_of(&entry->problem))
-			return !entry->brief || !entry->brief->branch;
-	return false;
+	return !entry->problem.branch &&
+	       (harm == HARM_STORE || harm == HARM_LOSS || harm == HARM_MACHINE);
 }
 
 /* A chat gets no problem that a schedule will repair, and no end of one that it has never got. */
@@ -136,7 +129,7 @@ static bool is_left_out(const struct alert_problem *entry, const struct alert *a
 	if (alert->format == ALERT_JSON || is_urgent(entry) ||
 	    !strv_contains(entry->unaware, alert->name))
 		return false;
-	return !entry->open || entry->redundant || (entry->brief && entry->brief->scheduled);
+	return !entry->open || entry->redundant || entry->problem.scheduled;
 }
 
 /* An undelivered end is not true while the problem is back. */
@@ -160,8 +153,7 @@ bool alert_is_postponed(const struct alert_memory *memory, const struct alert *a
 
 		if (is_owed && entry->open && !entry->repeated && is_urgent(entry))
 			return false;
-		if (!fails_visitors(&entry->problem) || entry->redundant ||
-		    (entry->brief && entry->brief->branch))
+		if (!fails_visitors(&entry->problem) || entry->redundant || entry->problem.branch)
 			continue;
 		is_open |= entry->open;
 		has_ended |= is_owed && !entry->open;
@@ -259,21 +251,6 @@ bool alert_repeats_outage(const struct alert_memory *memory, const struct proble
 	       (known->open || known->hold_ms);
 }
 
-static struct problem_brief *take_brief(const struct alert_findings *findings,
-					const struct problem *found)
-{
-	_cleanup_(problem_brief_freep) struct problem_brief *whole =
-		findings->brief_of ? findings->brief_of(found, findings->userdata) : NULL;
-	struct problem_brief *brief = whole ? codec_new(&problem_brief_schema) : NULL;
-
-	if (brief)
-		*brief = (struct problem_brief){ .branch = bounded(whole->branch),
-						 .what = shown(whole->what, WHAT_BYTES),
-						 .next = shown(whole->next, NEXT_BYTES),
-						 .scheduled = whole->scheduled };
-	return brief;
-}
-
 /* Returns false if the memory has no room for the problem. */
 static bool take(struct alert_memory *memory, const struct problem *found,
 		 const struct alert_findings *findings)
@@ -288,7 +265,10 @@ static bool take(struct alert_memory *memory, const struct problem *found,
 				  .object = bounded(found->object),
 				  .machine = bounded(found->machine),
 				  .daemon = bounded(found->daemon),
-				  .severity = found->severity };
+				  .severity = found->severity,
+				  .branch = bounded(found->branch),
+				  .scheduled = found->scheduled,
+				  .mergeable = found->mergeable };
 	entry = alert_memory_problem(memory, copy);
 	if (!entry && !has_room(memory, copy))
 		return false;
@@ -300,8 +280,6 @@ static bool take(struct alert_memory *memory, const struct problem *found,
 	copy->cause = take_cause(entry, found);
 	entry->present = entry->found = true;
 	entry->redundant = alert_repeats_outage(memory, copy);
-	problem_brief_free(entry->brief);
-	entry->brief = take_brief(findings, found);
 	codec_clear(&problem_schema, &entry->problem);
 	codec_copy_into(&problem_schema, &entry->problem, copy);
 	return true;
@@ -422,22 +400,6 @@ static int64_t next_check_ms(const struct alert_memory *memory, bool partial)
 	return MAX2(ms, CHECK_MIN_MS);
 }
 
-/* Moves the problems of a kind to the start, and keeps their order. */
-static void put_first(struct alert_memory *memory, enum problem_kind kind)
-{
-	size_t first = 0;
-
-	for (size_t i = 0; i < memory->n_problems; i++) {
-		const struct alert_problem entry = memory->problems[i];
-
-		if (problem_kind_of(&entry.problem) != kind)
-			continue;
-		memmove(&memory->problems[first + 1], &memory->problems[first],
-			(i - first) * sizeof(entry));
-		memory->problems[first++] = entry;
-	}
-}
-
 void alert_decide(struct alert_order *order, const struct alert_findings *findings)
 {
 	struct alert_memory *memory = &order->memory;
@@ -453,8 +415,6 @@ void alert_decide(struct alert_order *order, const struct alert_findings *findin
 			codec_clear(&alert_problem_schema, &memory->problems[i]);
 	}
 	memory->n_problems = kept;
-	put_first(memory, PROBLEM_SITE_ERRORS);
-	put_first(memory, PROBLEM_SITE_DOWN);
 	for (size_t i = 0; i < order->n_targets; i++)
 		if (!alert_memory_delivery(memory, &order->targets[i].alert))
 			add_delivery(memory, &order->targets[i].alert);

@@ -3,7 +3,7 @@
 #include <ctype.h>
 
 #include "ployzctl/automation/alerts/alerts.h"
-#include "ployzctl/client/diagnosis/digest.h"
+#include "ployzctl/client/diagnosis/groups.h"
 #include "ployzctl/core/screen.h"
 
 #define SLACK_BYTES 1900 /* Discord refuses more than 2,000 characters */
@@ -80,100 +80,108 @@ static char *chat_line(const char *line)
 	return strbuf_steal(&out);
 }
 
-/* The problems that begin or remain, and those that have ended. */
+/* What an alert is owed: the problems that begin or remain, or those that have ended. */
+struct changes {
+	struct problem_list owed, others; /* the latter are only shown as causes */
+	struct problem_groups groups;
+};
+
 struct news {
-	struct digest open, ended;
+	struct changes open, ended;
 	const struct alert_memory *memory;
 };
 
+static void changes_clear(struct changes *changes)
+{
+	groups_clear(&changes->groups);
+	problem_list_clear(&changes->owed);
+	problem_list_clear(&changes->others);
+}
+
 static void news_clear(struct news *news)
 {
-	digest_clear(&news->open);
-	digest_clear(&news->ended);
+	changes_clear(&news->open);
+	changes_clear(&news->ended);
 }
 
 static bool has_open_problem(const struct alert_memory *memory, const char *branch)
 {
-	for (size_t i = 0; branch && i < memory->n_problems; i++)
-		if (memory->problems[i].open && memory->problems[i].brief &&
-		    streq(memory->problems[i].brief->branch, branch))
+	for (size_t i = 0; i < memory->n_problems; i++)
+		if (memory->problems[i].open && streq(memory->problems[i].problem.branch, branch))
 			return true;
 	return false;
 }
 
-/* The other problems of the memory are only shown as causes. An end stands for a whole branch only
- * if that has no other problem. */
-static void digest_owed(const struct alert_memory *memory, const struct alert *alert, bool open,
-			struct digest *ret)
+/* An end stands for a whole branch only if that has no other problem. */
+static struct changes changes_of(const struct alert_memory *memory, const struct alert *alert,
+				 bool open)
 {
+	struct changes changes = {};
+
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		const struct alert_problem *entry = &memory->problems[i];
-		struct problem_brief *brief =
-			entry->brief ? codec_copy(&problem_brief_schema, entry->brief) : NULL;
+		const bool is_owed = entry->open == open && alert_is_owed(entry, alert);
+		struct problem problem = entry->problem;
 
-		if (brief && !open && has_open_problem(memory, brief->branch)) {
-			free(steal(brief->branch));
-			free(steal(brief->what));
-		}
-		digest_add(ret, &entry->problem, brief,
-			   entry->open != open || !alert_is_owed(entry, alert));
+		if (!open && has_open_problem(memory, problem.branch))
+			problem.branch = NULL;
+		problem_list_extend(is_owed ? &changes.owed : &changes.others,
+				    &(struct problem_list){ &problem, 1 });
 	}
-	digest_finish(ret);
+	groups_order(&changes.owed);
+	changes.groups = groups_make(&changes.owed, &changes.others);
+	return changes;
 }
 
-static const struct alert_problem *entry_of(const struct news *news,
-					    const struct digest_source *source)
-{
-	return alert_memory_problem(news->memory, source->problem);
-}
-
-static void put_explanation(const struct news *news, const struct digest_item *item,
+static void put_explanation(const struct news *news, const struct problem_group *group,
 			    struct strbuf *text)
 {
-	const struct digest_source *first = item->first;
-	const bool has_cause = entry_of(news, first->root)->present;
+	const bool has_cause = alert_memory_problem(news->memory, group->root)->present;
 	_cleanup_(strv_freep) char **steps =
-		screen_steps(has_cause ? item->next : first->problem->next);
+		screen_steps(has_cause ? group->next : group->first->next);
 
-	if (item->cause && has_cause)
-		strbuf_printf(text, "\n  %s: %s", groups_cause_label(first->problem->kind),
-			      item->cause);
+	if (group->cause && group->harm != HARM_BRANCH && has_cause)
+		strbuf_printf(text, "\n  %s: %s", group_cause_label(group), group->cause->what);
 	for (size_t i = 0; steps && steps[i]; i++)
 		strbuf_printf(text, "\n  %-6s%s", i ? "" : "next:", steps[i]);
 }
 
-static char *item_text(const struct news *news, const struct digest_item *item, bool open)
+static char *group_text(const struct news *news, const struct problem_group *group, bool open)
 {
-	const char *state = entry_of(news, item->first)->repeated ? "still open" : "problem";
-	_cleanup_free_ char *what = terminal_text(item->what);
+	const bool is_repeated = alert_memory_problem(news->memory, group->first)->repeated;
+	const char *state = is_repeated ? "still open" : "problem";
+	_cleanup_free_ char *heading = terminal_text(group->heading);
+	bool has_one_cause = group->harm != HARM_BRANCH;
 	struct strbuf text = STRBUF_INIT;
 
-	strbuf_printf(&text, "%s: %s", open ? state : "ended", what);
+	strbuf_printf(&text, "%s: %s", open ? state : "ended", heading);
 	if (open)
-		put_explanation(news, item, &text);
-	if (!open && item->cause && !item->first->root->is_known)
-		strbuf_printf(&text, "\n  ended: %s", item->cause);
-	for (char **also = item->also; also && *also; also++)
-		strbuf_printf(&text, "\n  %s: %s", open ? "also" : "ended", *also);
-	if (item->folded)
-		strbuf_printf(&text, "\n  and %zu more%s", strv_count(item->folded),
-			      item->harm == HARM_BRANCH || item->also ? ""
-								      : " with the same cause");
+		put_explanation(news, group, &text);
+	else if (group->cause && has_one_cause && problem_find(&news->ended.owed, group->cause))
+		strbuf_printf(&text, "\n  ended: %s", group->cause->what);
+	for (size_t i = 0; i < group->count; i++)
+		if (group->members[i].fold == MEMBER_LISTED) {
+			strbuf_printf(&text, "\n  %s: %s", open ? "also" : "ended",
+				      group->members[i].problem->what);
+			has_one_cause = false;
+		}
+	if (group->n_counted)
+		strbuf_printf(&text, "\n  and %zu more%s", group->n_counted,
+			      has_one_cause ? " with the same cause" : "");
 	return strbuf_steal(&text);
 }
 
 /* Returns at most `max` bytes. Open problems come first, and those that do not fit are counted. */
 static char *lines_of(const struct news *news, const struct alert *alert, size_t max)
 {
+	const struct problem_groups *open = &news->open.groups, *ended = &news->ended.groups;
 	struct strbuf out = STRBUF_INIT;
 	size_t left = 0;
 
-	for (size_t i = 0; i < news->open.n_items + news->ended.n_items; i++) {
-		const bool open = i < news->open.n_items;
-		_cleanup_free_ char *text = item_text(
-			news,
-			open ? &news->open.items[i] : &news->ended.items[i - news->open.n_items],
-			open);
+	for (size_t i = 0; i < open->count + ended->count; i++) {
+		_cleanup_free_ char *text =
+			i < open->count ? group_text(news, &open->items[i], true)
+					: group_text(news, &ended->items[i - open->count], false);
 		_cleanup_free_ char *safe =
 			alert->format == ALERT_SLACK ? chat_line(text) : steal(text);
 		_cleanup_free_ char *line = str_cut(safe, max - FRAME_BYTES);
@@ -195,59 +203,6 @@ struct counts {
 	size_t open, ended;
 };
 
-/* Returns the entry of the problem's cause, or else `entry`. */
-static const struct alert_problem *cause_of(const struct alert_memory *memory,
-					    const struct alert_problem *entry)
-{
-	for (size_t i = 0; i < memory->n_problems; i++)
-		if (problem_follows(&entry->problem, &memory->problems[i].problem))
-			return &memory->problems[i];
-	return entry;
-}
-
-/* Whether the entry is owed, and is a site or a cause. */
-static bool is_named(const struct alert_memory *memory, const struct alert *alert,
-		     const struct alert_problem *entry)
-{
-	return alert_is_owed(entry, alert) &&
-	       (problem_is_site(&entry->problem) || cause_of(memory, entry) == entry);
-}
-
-/* Whether it is the first such entry of its cause. */
-static bool begins_group(const struct alert_memory *memory, const struct alert *alert,
-			 const struct alert_problem *entry)
-{
-	for (const struct alert_problem *other = memory->problems; other < entry; other++)
-		if (other->open == entry->open && is_named(memory, alert, other) &&
-		    cause_of(memory, other) == cause_of(memory, entry))
-			return false;
-	return is_named(memory, alert, entry);
-}
-
-static struct counts count_owed(const struct alert_memory *memory, const struct alert *alert,
-				bool groups)
-{
-	struct counts n = { 0, 0 };
-
-	for (size_t i = 0; i < memory->n_problems; i++) {
-		const struct alert_problem *entry = &memory->problems[i];
-		const bool counts =
-			groups ? begins_group(memory, alert, entry) : alert_is_owed(entry, alert);
-
-		n.open += counts && entry->open;
-		n.ended += counts && !entry->open;
-	}
-	return n;
-}
-
-/* A program gets every row, also a folded one by itself. */
-static struct counts count_rows(const struct alert_memory *memory, const struct alert *alert)
-{
-	const struct counts n = count_owed(memory, alert, true);
-
-	return n.open || n.ended ? n : count_owed(memory, alert, false);
-}
-
 /* It has only names and numbers, so it may be the value of a header. */
 static char *title_of(const struct alert_order *order, const struct alert *alert, struct counts n)
 {
@@ -265,17 +220,15 @@ static char *title_of(const struct alert_order *order, const struct alert *alert
 	return strbuf_steal(&out);
 }
 
-static json_t *json_entries(const struct alert_memory *memory, const struct alert *alert, bool open)
+static json_t *json_entries(const struct alert_memory *memory, const struct problem_list *owed)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < memory->n_problems; i++) {
-		const struct alert_problem *entry = &memory->problems[i];
-		json_t *json = NULL;
+	for (size_t i = 0; i < owed->n_problems; i++) {
+		const struct alert_problem *entry =
+			alert_memory_problem(memory, &owed->problems[i]);
+		json_t *json = codec_encode(&problem_schema, &entry->problem);
 
-		if (entry->open != open || !alert_is_owed(entry, alert))
-			continue;
-		json = codec_encode(&problem_schema, &entry->problem);
 		if (entry->repeated)
 			json_object_set_new(json, "repeated", json_true());
 		json_array_append_new(list, json);
@@ -283,14 +236,14 @@ static json_t *json_entries(const struct alert_memory *memory, const struct aler
 	return list;
 }
 
-static char *json_body(const struct alert_order *order, const struct alert *alert,
-		       const char *title, const char *now)
+static char *json_body(const struct alert_order *order, const struct news *news,
+		       const struct alert *alert, const char *title, const char *now)
 {
 	_cleanup_json_ json_t *json =
 		json_pack("{s:s, s:s, s:s, s:s, s:b, s:o, s:o}", "alert", alert->name, "machine",
 			  order->machine, "time", now, "title", title, "test", order->test,
-			  "problems", json_entries(&order->memory, alert, true), "ended",
-			  json_entries(&order->memory, alert, false));
+			  "problems", json_entries(news->memory, &news->open.owed), "ended",
+			  json_entries(news->memory, &news->ended.owed));
 
 	return json_text(json);
 }
@@ -313,20 +266,21 @@ bool alert_message(const struct alert_order *order, const struct alert *alert, c
 	_cleanup_(news_clear) struct news news = { .memory = &order->memory };
 	struct counts n = { 0, 0 };
 
-	if (alert->format == ALERT_JSON) {
-		n = count_rows(&order->memory, alert);
-	} else if (!alert_is_postponed(&order->memory, alert)) {
-		digest_owed(&order->memory, alert, true, &news.open);
-		digest_owed(&order->memory, alert, false, &news.ended);
-		n = (struct counts){ news.open.n_items, news.ended.n_items };
+	if (!alert_is_postponed(&order->memory, alert)) {
+		news.open = changes_of(&order->memory, alert, true);
+		news.ended = changes_of(&order->memory, alert, false);
+		n = (struct counts){ news.open.groups.count, news.ended.groups.count };
 	}
+	/* A program gets every row, also the effect of a known cause by itself. */
+	if (alert->format == ALERT_JSON && !n.open && !n.ended)
+		n = (struct counts){ news.open.owed.n_problems, news.ended.owed.n_problems };
 	if (!alert->webhook || (!n.open && !n.ended && !order->test))
 		return false;
 	title = title_of(order, alert, n);
 	*ret = (struct alert_message){ .type = "application/json" };
 	switch (alert->format) {
 	case ALERT_JSON:
-		ret->body = json_body(order, alert, title, now);
+		ret->body = json_body(order, &news, alert, title, now);
 		break;
 	case ALERT_SLACK:
 		ret->body = slack_body(&news, alert, title);

@@ -177,6 +177,8 @@ int verb_alert_add(struct ployzctl *ctl, const struct command *command)
 	alert->name = xstrdup(command->words[0]);
 	alert->operator_ = context_user_name();
 	code = take_options(command->options, alert, urls) ?: read_alerts(ctl, &snapshot);
+	if (!code && command->proceed)
+		code = command->proceed(command->userdata);
 	return code ?: add(ctl, alert, urls, find(snapshot, alert->name));
 }
 

@@ -25,8 +25,6 @@ struct alert_findings {
 	const void *userdata;
 	bool partial;	 /* the store has not answered */
 	const char *now; /* RFC 3339; it is only shown */
-	/* As digest_brief(); may be NULL. */
-	struct problem_brief *(*brief_of)(const struct problem *problem, const void *userdata);
 };
 /* Whether the next check must test the firewalls. */
 bool alert_tests_firewalls(const struct alert_memory *memory);

@@ -106,14 +106,6 @@ static void add_healing(const struct listing *l)
 	last_item(l)->is_usual &= schedule && schedule->on_outage;
 }
 
-static bool mounts_volume(const struct service *service)
-{
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].volume)
-			return true;
-	return false;
-}
-
 static void add_bound(const struct listing *l, const char *object, const struct service *service)
 {
 	_cleanup_free_ char *bond = service_bond(service);
@@ -133,7 +125,7 @@ static void add_unhealed(const struct listing *l, const struct head *head)
 		const struct service *service = &release->manifest->services[i];
 		_cleanup_free_ char *object = xasprintf("service %s/%s", head->ns, service->name);
 
-		if (mounts_volume(service) || service->once || !service->replicas ||
+		if (service_has_volume(service) || service->once || !service->replicas ||
 		    service->replicas == REPLICAS_GLOBAL)
 			continue;
 		if (service_written_path(service))
@@ -208,18 +200,6 @@ static void add_engines(const struct listing *l)
 
 /* --- data */
 
-static char *failover_step(const struct listing *l, const struct standby_site *site)
-{
-	const struct release *release = map_get(&l->status->workload.releases, site->ns);
-	const char *path = services_left_path(release ? release->manifest : NULL, site->volume);
-
-	if (!path)
-		return xstrdup(NEXT_FAILOVER);
-	return xasprintf("if its machine dies, run `ployzctl failover MACHINE --leave-paths`; the "
-			 "host path %s has no copy",
-			 path);
-}
-
 static void add_standby(const struct listing *l, const char *object,
 			const struct standby_site *site, const struct timetable_row *row)
 {
@@ -228,6 +208,8 @@ static void add_standby(const struct listing *l, const char *object,
 	const struct head *head = snapshot_head(l->status->snapshot, site->ns)->head;
 	const struct head_volume *volume = head_volume(head, site->volume, NULL);
 	_cleanup_free_ char *times = pacing_text(row, head, volume);
+	const struct release *release = map_get(&l->status->workload.releases, site->ns);
+	const char *path = services_left_path(release ? release->manifest : NULL, site->volume);
 	const char *way = pacing_way(volume);
 	uint64_t taken_usec = 0;
 
@@ -244,10 +226,13 @@ static void add_standby(const struct listing *l, const char *object,
 	add(l, object, true,
 	    xasprintf("its standby is %s old, and schedule %s refreshes it %s%s%s", age, row->name,
 		      times, way ? "; " : "", way ?: ""),
-	    failover_step(l, site));
-	last_item(l)->is_usual = streq(last_item(l)->next, NEXT_FAILOVER);
+	    path ? xasprintf("if its machine dies, run `ployzctl failover %s --leave-paths`; the "
+			     "host path %s has no copy",
+			     volume->machine, path)
+		 : xstrdup(NEXT_FAILOVER));
+	last_item(l)->is_usual = !path;
 	last_item(l)->is_paced = pacing_delay_usec(row, head, volume) > 0;
-	last_item(l)->machine = volume->machine;
+	last_item(l)->is_standby = true;
 	last_item(l)->age_usec = l->now_usec - MIN2(taken_usec, l->now_usec);
 }
 

@@ -3,7 +3,6 @@
 
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/protection.h"
-#include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
 
 #define EVERY_MIN_USEC 60000000ULL
@@ -62,53 +61,6 @@ static int check_options(const struct protect_options *options)
 
 /* --- the schedules */
 
-static void print_costs(const struct protect_state *state, uint64_t every_usec)
-{
-	_cleanup_free_ char *every = duration_human(every_usec);
-
-	terminal_line(stderr,
-		      "schedule %s will copy each volume to a second machine every %s, also those "
-		      "of later namespaces:",
-		      PROTECT_STANDBY, every);
-	terminal_line(stderr, "  each standby takes the disk space of its volume, and as much "
-			      "again while the disk has room");
-	terminal_line(
-		stderr,
-		"  each refresh pauses the volume's services while the last changes are copied");
-	terminal_line(
-		stderr,
-		"  a volume that needs more than about 3 s in 15 min is refreshed less often");
-	traffic_print(state, every_usec);
-	terminal_line(stderr,
-		      "  after a boot, a service with a standby waits until the store answers");
-	for (size_t i = 0; i < state->sites.count; i++) {
-		const struct standby_site *site = &state->sites.items[i];
-		_cleanup_free_ char *size = size_human((uint64_t)site->bytes);
-		_cleanup_free_ char *pause = duration_human(site->pause_usec);
-
-		if (site->machine && site->bytes)
-			terminal_line(stderr,
-				      "  %s/%s, with any other volumes of its services: up to %s, "
-				      "probably on machine %s, pauses of about %s",
-				      site->ns, site->volume, size, site->machine, pause);
-	}
-}
-
-static void print_all_costs(const struct protect_state *state, const struct schedule_choice *choice)
-{
-	if (choice->adds_heal) {
-		terminal_line(stderr, "schedule " PROTECT_HEAL
-				      " will replace the replicas of a machine that is silent for "
-				      "8 s or announces a reboot; it moves no data");
-		terminal_line(stderr,
-			      "  a replica on a machine that is only cut off then runs twice; "
-			      "`update: stop-first` prevents that for a service");
-		terminal_line(stderr, "  each running image takes disk space on a second machine");
-	}
-	if (choice->standby_usec)
-		print_costs(state, choice->standby_usec);
-}
-
 /* `terms` has the name and the flags of the schedule. */
 static int add_schedule(struct ployzctl *ctl, struct schedule_record terms, const char *command,
 			uint64_t every_usec)
@@ -143,10 +95,7 @@ static int confirm(const struct protect_state *state, const struct schedule_choi
 		return await_report(state->status.ctl, &failure);
 	if (!choice->adds_heal && !choice->standby_usec)
 		return 0;
-	if (screen_is_brief(state->status.ctl))
-		summary_print_costs(state, choice);
-	else
-		print_all_costs(state, choice);
+	costs_print(state, choice);
 	if (session_confirm(state->status.ctl->options.yes, "Protect the cluster?",
 			    "protect the cluster", &code))
 		return 0;
@@ -181,60 +130,63 @@ static void push_option(char ***line, const char *key, const char *value)
 		strv_push(line, xasprintf("--%s=%s", key, value));
 }
 
-static int run_line(struct ployzctl *ctl, char **line)
+/* Each step checks its options, and calls the next one before it changes anything. The last step is
+ * the question. */
+struct steps {
+	const struct protect_state *state;
+	const struct protect_options *options;
+	const struct schedule_choice *choice;
+};
+
+static int run_line(struct steps *steps, char **line, int (*next_step)(void *steps))
 {
 	const int count = (int)strv_count(line);
 	int used = 0, code = 0;
 	struct ployzctl parser = { .verb = verb_match(count, line, &used) };
 	_cleanup_(arguments_clear) struct command command = { .argc = count - used + 1,
-							      .argv = line + used - 1 };
+							      .argv = line + used - 1,
+							      .proceed = next_step,
+							      .userdata = steps };
 
 	config_init(global_rows, &parser.options);
 	code = arguments_take(&parser, &command);
 	config_clear(global_rows, &parser.options);
-	return code ?: parser.verb->run(ctl, &command);
+	return code ?: parser.verb->run(steps->state->status.ctl, &command);
 }
 
-static int set_offsite(struct ployzctl *ctl, const struct protect_options *options)
+static int ask(void *userdata)
 {
+	const struct steps *steps = userdata;
+
+	return confirm(steps->state, steps->choice);
+}
+
+static int add_alert(void *userdata)
+{
+	struct steps *steps = userdata;
+	_cleanup_(strv_freep) char **line = strv_split("alert add protect", " ");
+
+	push_option(&line, "webhook", steps->options->webhook);
+	push_option(&line, "format", steps->options->format);
+	return steps->options->webhook ? run_line(steps, line, ask) : ask(steps);
+}
+
+static int set_offsite(struct steps *steps)
+{
+	const struct protect_options *options = steps->options;
 	_cleanup_(strv_freep) char **line = strv_split("offsite set", " ");
 
+	if (!options->offsite)
+		return add_alert(steps);
 	push_option(&line, "env-file", options->env_file);
 	push_option(&line, "ssh-key", options->ssh_key);
 	push_option(&line, "recovery-file", options->recovery_file);
 	strv_push(&line, xstrdup("--"));
 	strv_push(&line, xstrdup(options->offsite));
-	return run_line(ctl, line);
-}
-
-static int add_alert(struct ployzctl *ctl, const struct protect_options *options)
-{
-	_cleanup_(strv_freep) char **line = strv_split("alert add protect", " ");
-
-	push_option(&line, "webhook", options->webhook);
-	push_option(&line, "format", options->format);
-	return run_line(ctl, line);
+	return run_line(steps, line, add_alert);
 }
 
 /* --- the verb */
-
-/* The steps that a wrong option can fail come first. */
-static int set_up(const struct protect_state *state, const struct protect_options *options,
-		  const struct schedule_choice *choice)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = 0;
-
-	if (options->offsite && !options->recovery_file &&
-	    context_check_recovery_place(&state->status.ctl->context, &failure) < 0)
-		return session_report(&failure);
-	code = confirm(state, choice);
-	if (!code && options->webhook)
-		code = add_alert(state->status.ctl, options);
-	if (!code && options->offsite)
-		code = set_offsite(state->status.ctl, options);
-	return code ?: add_schedules(state->status.ctl, choice);
-}
 
 /* Runs a schedule whatever `code` is, which is the exit code so far. */
 static int run_once(struct ployzctl *ctl, const char *name, int code)
@@ -259,20 +211,6 @@ static int complete(struct ployzctl *ctl, const struct protect_options *options,
 	return code;
 }
 
-static void print_part(const struct protect_list *list, bool protected_, const char *title)
-{
-	for (size_t i = 0; i < list->n_items; i++) {
-		const struct protect_item *item = &list->items[i];
-
-		if (item->protected_ != protected_)
-			continue;
-		if (title)
-			terminal_line(stdout, "%s", steal(title));
-		terminal_line(stdout, "  %s: %s%s%s", item->object, item->detail,
-			      item->next ? "; " : "", item->next ?: "");
-	}
-}
-
 static int print_list(struct ployzctl *ctl)
 {
 	_cleanup_(protect_state_clear) struct protect_state state = { .heal = NULL };
@@ -284,16 +222,10 @@ static int print_list(struct ployzctl *ctl)
 		return code;
 	problems = status_problems(&state.status);
 	list = protect_list_make(&state, problems, time_now_usec());
-	if (ctl->options.json) {
+	if (ctl->options.json)
 		session_json(&protect_list_schema, list);
-		return 0;
-	}
-	if (screen_is_brief(ctl)) {
-		summary_print_list(list);
-		return 0;
-	}
-	print_part(list, true, "protected:");
-	print_part(list, false, "not protected:");
+	else
+		summary_print(list, screen_is_brief(ctl));
 	return 0;
 }
 
@@ -312,7 +244,11 @@ int verb_protect(struct ployzctl *ctl, const struct command *command)
 		return code;
 	ctl->in_steps = !options->off;
 	choice = schedule_choice_make(&before, options->every);
-	code = options->off ? protect_off(&before) : set_up(&before, options, &choice);
+	if (options->off)
+		code = protect_off(&before);
+	else
+		code = set_offsite(&(struct steps){ &before, options, &choice })
+			       ?: add_schedules(ctl, &choice);
 	if (code || ctl->options.dry_run)
 		return code;
 	if (!options->off)

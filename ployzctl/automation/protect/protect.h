@@ -29,7 +29,7 @@ struct protect_state {
 int protect_state_read(struct ployzctl *ctl, struct protect_state *ret);
 void protect_state_clear(struct protect_state *state);
 
-/* --- traffic.c */
+/* --- costs.c */
 
 /* What refreshes cost at the present rate of writes. */
 struct refresh_traffic {
@@ -40,7 +40,8 @@ struct refresh_traffic {
 struct refresh_traffic traffic_estimate(const struct standby_sites *sites,
 					const struct map *releases, const struct answers *usage,
 					uint64_t every_usec);
-void traffic_print(const struct protect_state *state, uint64_t every_usec);
+struct schedule_choice;
+void costs_print(const struct protect_state *state, const struct schedule_choice *choice);
 
 /* --- schedule-choice.c (pure decision) */
 
@@ -64,11 +65,10 @@ struct protect_item {
 	char *object, *detail;
 	char *next; /* may be NULL */
 	bool protected_;
-	bool is_usual; /* it is protected without a caveat; not encoded */
-	/* Of a standby; not encoded. */
+	bool is_usual;	 /* it is protected without a caveat; not encoded */
+	bool is_standby; /* it has the next two; none of the three is encoded */
 	uint64_t age_usec;
-	bool is_paced;	     /* it is refreshed less often than its schedule runs */
-	const char *machine; /* of its volume; borrowed */
+	bool is_paced; /* it is refreshed less often than its schedule runs */
 };
 struct protect_list {
 	struct protect_item *items;
@@ -79,10 +79,9 @@ DEFINE_MODEL(protect_list);
 struct protect_list *protect_list_make(const struct protect_state *state,
 				       const struct problem_list *problems, uint64_t now_usec);
 
-/* --- summary.c: the short forms, which a terminal gets without -v */
+/* --- summary.c */
 
-void summary_print_costs(const struct protect_state *state, const struct schedule_choice *choice);
-void summary_print_list(const struct protect_list *list);
+void summary_print(const struct protect_list *list, bool is_brief);
 
 /* --- off-rules.c (pure decision) */
 

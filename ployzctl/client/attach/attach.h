@@ -118,6 +118,8 @@ struct page_test {
 	const struct service *service; /* it has a service_page_port() */
 	const struct slot *slot;
 	uint64_t until_usec; /* a page that fails is requested again until then; boot-time clock */
+	int64_t before;	     /* these two are as in struct page_change */
+	bool is_same_code;
 };
 /* Returns why the page fails, or NULL. The caller owns the result. *ret_status is 0 without an
  * answer. */

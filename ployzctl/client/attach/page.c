@@ -15,6 +15,7 @@ static char *test_once(struct ployzctl *ctl, const struct page_test *test, int64
 					   .host = port_page_host(test->service, port),
 					   .path = "/" };
 	_cleanup_(check_clear) struct replica_check check = {};
+	_cleanup_free_ char *fault = NULL;
 
 	*ret_status = 0;
 	if (!check_start(ctl, &order, &check))
@@ -22,7 +23,9 @@ static char *test_once(struct ployzctl *ctl, const struct page_test *test, int64
 				 check.failure.message ?: "the command was interrupted");
 	check_await(ctl, &check);
 	*ret_status = MAX2(check.status, (int64_t)0);
-	return port_page_fault(test->service, port, *ret_status);
+	fault = page_fault(&(struct page_change){ test->service, port, test->before, *ret_status,
+						  test->is_same_code });
+	return fault ? xasprintf("it %s", fault) : NULL;
 }
 
 char *page_test(struct ployzctl *ctl, const struct page_test *test, int64_t *ret_status)

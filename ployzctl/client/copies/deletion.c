@@ -218,6 +218,8 @@ static int delete_copy(const struct deletion *deletion, const struct inventory_i
 	int r = ask_removal(ctl, item, request, &failure);
 	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
 
+	if (r == 0 && ctl->hides_results)
+		return EXIT_DONE;
 	if (r == 0 && ctl->options.json)
 		session_json_value(json_pack("{s:o}", "deleted", inventory_json(item)));
 	else if (r == 0)

@@ -76,8 +76,9 @@ static int choose_secrets(const struct deploy_task *task, struct failure *failur
 
 	/* A backup goes back like a rollback. A copy of it has no newer passwords. */
 	passwords_unpin(task->manifest,
-			operation_has(task->verb, TRAIT_FROM_BACKUP) && !task->lineage ? VERB_ROLLBACK
-										       : task->verb,
+			operation_has(task->verb, TRAIT_FROM_BACKUP) && !task->lineage
+				? VERB_ROLLBACK
+				: task->verb,
 			task->supplied);
 	r = secrets_prepare(task->ctl, task->manifest, task->supplied, !task->ctl->options.dry_run,
 			    failure);
@@ -145,13 +146,13 @@ int deploy_task_measure(struct deploy_task *task)
 	if (!moves && task->plan->n_refusals)
 		return deploy_task_refuse(task, task->plan);
 	if (!moves) {
-		if (ctl->options.json)
+		if (ctl->options.json && !ctl->hides_results)
 			session_json(&plan_schema, task->plan);
 		return 0;
 	}
 	moves_set_limit(moves, task->manifest, ctl->options.max_pause);
 	task->n_copies = moves_count(moves);
-	if (ctl->options.dry_run)
+	if (ctl->options.dry_run && !ctl->hides_results)
 		moves_show(ctl, moves);
 	else if (screen_is_step(ctl))
 		moves_warn(moves, stderr);

@@ -412,7 +412,7 @@ bool ns_view_has(const struct ns_view *view, const struct head *head);
 json_t *ns_view_json(const struct ns_view *view);
 void ns_view_clear(struct ns_view *view);
 
-enum revision_images {
+enum revision_image_state {
 	IMAGES_PRESENT, /* or not known */
 	IMAGES_PULLED,	/* no machine has one of them, so a rollback asks its registry */
 	IMAGES_GONE,	/* no machine has one that `deploy` has built */
@@ -424,7 +424,7 @@ struct ns_history {
 		struct head *head; /* NULL: only a later entry names the revision */
 		bool is_abridged; /* `head` is made from the deploy's record, and has no services */
 		uint64_t sequence; /* of that entry */
-		enum revision_images images;
+		enum revision_image_state images;
 	} *items; /* oldest first */
 	size_t count;
 	struct revision_list kept;

@@ -20,6 +20,7 @@ struct follow {
 	bool hides_failure;
 	bool verbose;
 	bool shared;
+	bool prints_json;
 	char *const *absent;
 	bool ended;
 	struct failure failure; /* why the deploy is no longer followed */
@@ -94,7 +95,7 @@ static void finish_record(struct follow *f, const struct deploy *ended)
 	operation_adapt_record(f->verb ?: record->verb, f->record);
 	if (begin_wait(f, record))
 		return;
-	if (json && !f->shared)
+	if (f->prints_json)
 		session_json(&deploy_schema, record);
 	if (f->live) {
 		live_collapse(f->live, record);
@@ -103,7 +104,7 @@ static void finish_record(struct follow *f, const struct deploy *ended)
 	if (f->hides_failure && record->failure &&
 	    (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED))
 		code = EXIT_FAILED;
-	else if (f->report && screen_is_step(f->ctl))
+	else if (f->report && (f->ctl->hides_results || screen_is_step(f->ctl)))
 		code = outcome_report_brief(NULL, record, f->absent);
 	else if (f->report && (brief_is_wanted(f->ctl) || outcome_awaits(record, f->absent)))
 		code = outcome_report_brief(json ? stderr : stdout, record, f->absent);
@@ -150,7 +151,7 @@ static void finish_unknown(struct follow *f, const char *reason)
 	failure_set(&failure, FAILURE_UNKNOWN, hint,
 		    "cannot determine the outcome of deploy %s: %s", f->deploy, reason);
 	record = record_with(f, DEPLOY_UNKNOWN, &failure);
-	if (f->ctl->options.json && record->ns && !f->shared)
+	if (f->prints_json && record->ns)
 		session_json(&deploy_schema, record);
 	deploy_free(steal(f->record));
 	give_up(f, &failure);
@@ -359,7 +360,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	timer_arm(f->quiet, POLL_USEC);
 	if (f->live)
 		live_progress(f->live, p);
-	else if (p->kind != PROGRESS_END && !f->shared)
+	else if (p->kind != PROGRESS_END && f->prints_json)
 		session_json(&progress_schema, p);
 	if (p->kind == PROGRESS_END && p->record)
 		on_end(f, p->record);
@@ -579,6 +580,7 @@ struct follow *follow_submit_or_attach(struct ployzctl *ctl, const struct follow
 	f->hides_failure = options->hides_failure;
 	f->verbose = options->verbose;
 	f->shared = options->shared;
+	f->prints_json = ctl->options.json && !options->shared && !ctl->hides_results;
 	f->absent = options->absent;
 	f->subject = options->subject;
 	f->waiting = options->replan ?: &f->own_waiting;

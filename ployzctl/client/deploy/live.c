@@ -372,7 +372,7 @@ static void show(struct live *live, const struct progress *p)
 		add_to_tail(live, line);
 		return;
 	}
-	if (live->brief && live->is_step && !str_starts(line, "warning")) {
+	if (live->brief && live->is_step && !p->warns) {
 		free(live->pull);
 		live->pull = steal(line);
 		live_tick(live);

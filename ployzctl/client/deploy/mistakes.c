@@ -83,23 +83,20 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest, 
 
 void mistakes_drop_warnings(struct plan *plan, enum warning_kind kind)
 {
-	_cleanup_(strv_freep) char **texts = steal(plan->warnings), **dropped = NULL;
 	size_t kept = 0;
 
+	strv_free(steal(plan->warnings));
 	for (size_t i = 0; i < plan->n_warning_details; i++) {
 		struct warning *warning = &plan->warning_details[i];
 
 		if (warning_is(warning, kind)) {
-			strv_push(&dropped, warning_text(warning));
 			codec_clear(&warning_schema, warning);
-		} else {
-			plan->warning_details[kept++] = *warning;
+			continue;
 		}
+		strv_push(&plan->warnings, warning_text(warning));
+		plan->warning_details[kept++] = *warning;
 	}
 	plan->n_warning_details = kept;
-	for (char **text = texts; text && *text; text++)
-		if (!strv_contains(dropped, *text))
-			strv_push(&plan->warnings, xstrdup(*text));
 }
 
 /* `accept` is the step that accepts the harm, or NULL. */

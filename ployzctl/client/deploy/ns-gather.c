@@ -134,9 +134,10 @@ static bool is_on_a_machine(const struct answers *answers, const char *id)
 	return false;
 }
 
-static enum revision_images images_of(const struct release *release, const struct answers *answers)
+static enum revision_image_state images_of(const struct release *release,
+					   const struct answers *answers)
 {
-	enum revision_images images = IMAGES_PRESENT;
+	enum revision_image_state images = IMAGES_PRESENT;
 
 	for (size_t i = 0; release && i < release->digests.count; i++) {
 		const struct pair *digest = &release->digests.items[i];

@@ -205,7 +205,8 @@ int spares_note(const struct workload *workload, struct problem_list *notes)
 				    next_step_new("run `ployzctl heal` to copy it"),
 				    "the image of service %s/%s on machine %s has no second copy "
 				    "that the service could use",
-				    plan->ns, plan->spares[j].service, plan->spares[j].machine);
+				    plan->ns, plan->spares[j].service, plan->spares[j].machine)
+				->mergeable = true;
 	}
 	return 0;
 }

@@ -319,37 +319,22 @@ static char *brief_slots(const struct plan *plan, const struct plan_slot *like)
 			 slot_action_names[like->action], count, list, stops ? ", stop-first" : "");
 }
 
-static bool has_kind(const struct plan *plan, const char *text, enum warning_kind kind)
-{
-	for (size_t i = 0; i < plan->n_warning_details; i++)
-		if (warning_is(&plan->warning_details[i], kind) &&
-		    streq(text, plan->warning_details[i].what))
-			return true;
-	return false;
-}
-
-/* Whether the warning only repeats that a machine does not answer. */
-static bool is_about_absence(const struct plan *plan, const char *text)
-{
-	return has_kind(plan, text, WARNING_MACHINE_UNREACHABLE) ||
-	       has_kind(plan, text, WARNING_SLOT_ABANDONED);
-}
-
-/* The question of a failover names the ports that move, and its restarts follow by themselves. */
-static bool is_usual_in_failover(const struct plan *plan, const char *text)
-{
-	return has_kind(plan, text, WARNING_PORT_MOVES) ||
-	       has_kind(plan, text, WARNING_FOLLOWER_STALE);
-}
-
+/* Leaves out what only repeats that a machine does not answer. The question of a failover names the
+ * ports that move, and its restarts follow by themselves. */
 char **tree_warnings(const struct plan *plan, bool of_failover)
 {
 	char **warnings = NULL;
 
-	for (char **warning = plan->warnings; warning && *warning; warning++)
-		if ((!plan->unreachable || !is_about_absence(plan, *warning)) &&
-		    !(of_failover && is_usual_in_failover(plan, *warning)))
-			strv_push(&warnings, xstrdup(*warning));
+	for (size_t i = 0; i < plan->n_warning_details; i++) {
+		const struct warning *warning = &plan->warning_details[i];
+		const bool is_absence = warning_is(warning, WARNING_MACHINE_UNREACHABLE) ||
+					warning_is(warning, WARNING_SLOT_ABANDONED);
+		const bool is_usual = warning_is(warning, WARNING_PORT_MOVES) ||
+				      warning_is(warning, WARNING_FOLLOWER_STALE);
+
+		if (!(plan->unreachable && is_absence) && !(of_failover && is_usual))
+			strv_push(&warnings, warning_text(warning));
+	}
 	return warnings;
 }
 

@@ -1,4 +1,4 @@
-/* Finds the cause of each problem among the others, and orders the problems into groups (pure). */
+/* Finds the cause of each problem among the others (pure). */
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/workload/coverage.h"
 
@@ -16,7 +16,6 @@ struct finding {
 	const struct head_service *service;
 	struct slot_state state; /* of an instance */
 	struct finding *cause;
-	bool placed;
 };
 
 struct findings {
@@ -275,10 +274,7 @@ static bool may_call(struct relation r)
 		if (streq(head->routes[i].service, r.cause->service->name))
 			return false;
 	spec = workload_spec(&r.all->status->workload, head, r.cause->service);
-	for (size_t i = 0; spec && i < spec->n_mounts; i++)
-		if (spec->mounts[i].volume)
-			return r.cause->service->n_ports > 0;
-	return false;
+	return spec && service_has_volume(spec) && r.cause->service->n_ports > 0;
 }
 
 /* Whether the instance's problem can explain the route's errors. An unready instance cannot while
@@ -421,20 +417,6 @@ static void apply(const struct findings *all, const struct rule *rule, struct fi
 	}
 }
 
-/* --- the order */
-
-static const enum problem_kind losses[] = { PROBLEM_STORE_DAMAGED, PROBLEM_STORE_EMPTIED,
-					    PROBLEM_BOOTSTRAP_FAILED, PROBLEM_UNKNOWN };
-
-/* The groups with these kinds come first: what visitors notice, and a loss in the store. */
-static const enum problem_kind *const leading[] = {
-	KINDS(PROBLEM_SITE_DOWN),
-	KINDS(PROBLEM_SITE_ERRORS),
-	losses,
-	KINDS(PROBLEM_ROUTES_PAUSED, PROBLEM_CERTIFICATE_MISSING, PROBLEM_CERTIFICATE_FAILED,
-	      PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_ROUTE_INCOMPLETE),
-};
-
 /* Replaces the next step of each site's problem with the repair of the store if the store has lost
  * data, because other steps would be refused or would use the incomplete data. */
 static void defer_to_loss(const struct findings *all)
@@ -442,7 +424,7 @@ static void defer_to_loss(const struct findings *all)
 	const struct problem *loss = NULL;
 
 	for (size_t i = 0; !loss && i < all->count; i++)
-		if (is_among(losses, all->items[i].kind))
+		if (problem_harm_of(all->items[i].problem) == HARM_STORE)
 			loss = all->items[i].problem;
 	for (size_t i = 0; loss && i < all->count; i++)
 		if (problem_is_site(all->items[i].problem)) {
@@ -454,42 +436,19 @@ static void defer_to_loss(const struct findings *all)
 		}
 }
 
-static void place(struct finding *finding, struct problem_list *ordered)
+static void link_to_root(struct finding *effect)
 {
-	const struct problem *root = root_of(finding)->problem;
-	const struct problem_cause cause = { root->kind, root->object };
+	const struct problem *root = root_of(effect)->problem;
 
-	if (finding->placed)
-		return;
-	if (finding->cause)
-		finding->problem->cause = codec_copy(&problem_cause_schema, &cause);
-	if (finding->cause && problem_is_site(finding->problem))
-		problem_set_next(finding->problem, problem_next(root));
-	finding->placed = true;
-	*array_add(ordered->problems, ordered->n_problems) = *finding->problem;
-}
-
-static void place_group(const struct findings *all, struct finding *root,
-			struct problem_list *ordered)
-{
-	static const enum problem_kind effects[] = { PROBLEM_SITE_DOWN, PROBLEM_SITE_ERRORS };
-
-	if (root->placed)
-		return;
-	for (size_t k = 0; !problem_is_site(root->problem) && k < ARRAY_SIZE(effects); k++)
-		for (size_t i = 0; i < all->count; i++)
-			if (all->items[i].kind == effects[k] && root_of(&all->items[i]) == root)
-				place(&all->items[i], ordered);
-	place(root, ordered);
-	for (size_t i = 0; i < all->count; i++)
-		if (root_of(&all->items[i]) == root)
-			place(&all->items[i], ordered);
+	effect->problem->cause = codec_copy(&problem_cause_schema,
+					    &(struct problem_cause){ root->kind, root->object });
+	if (problem_is_site(effect->problem))
+		problem_set_next(effect->problem, problem_next(root));
 }
 
 void causes_find(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(findings_clear) struct findings all = { status, status_quorum(status), NULL, 0 };
-	struct problem_list ordered = { NULL, 0 };
 
 	for (size_t i = 0; i < problems->n_problems; i++)
 		*array_add(all.items, all.count) = finding_of(status, &problems->problems[i]);
@@ -497,13 +456,7 @@ void causes_find(const struct status *status, struct problem_list *problems)
 		for (size_t i = 0; i < all.count; i++)
 			apply(&all, &rules[k], &all.items[i]);
 	defer_to_loss(&all);
-	for (size_t k = 0; k < ARRAY_SIZE(leading); k++)
-		for (size_t i = 0; i < all.count; i++)
-			if (is_among(leading[k], all.items[i].kind))
-				place_group(&all, root_of(&all.items[i]), &ordered);
 	for (size_t i = 0; i < all.count; i++)
-		if (!all.items[i].cause)
-			place_group(&all, &all.items[i], &ordered);
-	free(problems->problems);
-	*problems = ordered;
+		if (all.items[i].cause)
+			link_to_root(&all.items[i]);
 }

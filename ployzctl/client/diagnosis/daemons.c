@@ -2,6 +2,7 @@
  * (pure). */
 #include "lib/daemon/check.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
+#include "ployzctl/core/screen.h"
 
 /* --- the store's machines */
 
@@ -122,34 +123,67 @@ char *status_store_summary(const struct status *status)
 	return quorum_observed_summary(quorum, count, stores);
 }
 
-/* Reports a machine that does not answer while the store works. Its removal is advised only when
- * nothing else is left to do, and after its volumes are named. */
+/* Returns the branches that have services and a volume on the machine, or NULL if another namespace
+ * uses the machine too. */
+static char **only_branches_on(const struct snapshot *snapshot, const char *machine)
+{
+	_cleanup_(strv_freep) char **branches = NULL;
+
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+		_cleanup_(volume_loss_clear) struct volume_loss loss = { NULL, 0, 0 };
+
+		volume_loss_add(&loss, head, machine);
+		if (!head->lineage && (loss.volumes || loss.instances))
+			return NULL;
+		if (loss.volumes && head->n_services)
+			strv_push(&branches, xstrdup(head->ns));
+	}
+	return steal(branches);
+}
+
+/* The removal of a machine cannot be undone. It is advised only when nothing else is left to do,
+ * and is not needed to end the problems of a branch. */
+static struct next_step dead_machine_step(const struct status *status, const char *machine,
+					  bool has_volumes)
+{
+	const struct remedies remedies = readiness_remedies(&status->workload, machine);
+	_cleanup_(strv_freep) char **branches = only_branches_on(status->snapshot, machine);
+	_cleanup_free_ char *offers = remedies.data, *others = NULL;
+	const char *lead = offers ? "; for its other instances," : "if it is dead,";
+	struct strbuf steps = STRBUF_INIT;
+
+	if (branches && !offers && !remedies.has_instances) {
+		others = screen_names(branches + 1);
+		return next_step_new(
+			"start the machine, or remove branch %s with `ployzctl ns rm %s`%s%s",
+			branches[0], branches[0], branches[1] ? ", and likewise " : "", others);
+	}
+	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
+	if (offers)
+		strbuf_printf(&steps, "if it is dead, %s", offers);
+	if (remedies.has_instances && !remedies.has_failover)
+		strbuf_printf(&steps, "%s run `ployzctl failover %s`", lead, machine);
+	if (!remedies.has_instances && !offers)
+		strbuf_printf(&steps,
+			      "if it does not return, run `ployzctl machine rm --force %s`%s",
+			      machine, has_volumes ? ", which gives up that data" : "");
+	return (struct next_step){ .text = strbuf_steal(&steps) };
+}
+
+/* Reports a machine that does not answer while the store works, and names its volumes. */
 static void add_removable(const struct status *status, const char *machine, const char *detail,
 			  struct problem_list *problems)
 {
 	_cleanup_(volume_loss_clear) struct volume_loss loss = { NULL, 0, 0 };
-	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
-	const struct remedies remedies = readiness_remedies(&status->workload, machine);
-	_cleanup_free_ char *volumes = NULL, *offers = remedies.data;
-	const char *lead = offers ? "; for its other instances," : "if it is dead,";
+	_cleanup_free_ char *volumes = NULL;
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		volume_loss_add(&loss, status->snapshot->heads[i].head, machine);
 	volumes = volume_loss_text(&loss);
-	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
-	if (offers)
-		strbuf_printf(&steps, "if it is dead, %s", offers);
-	if (remedies.has_instances) {
-		if (!remedies.has_failover)
-			strbuf_printf(&steps, "%s run `ployzctl failover %s`", lead, machine);
-	} else if (!offers) {
-		strbuf_printf(&steps,
-			      "if it does not return, run `ployzctl machine rm --force %s`%s",
-			      machine, volumes ? ", which gives up that data" : "");
-	}
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
-		    next_step_new("%s", steps.text), "machine %s does not answer%s%s%s", machine,
-		    detail, volumes ? ", and it holds " : "", volumes ? volumes : "");
+		    dead_machine_step(status, machine, volumes), "machine %s does not answer%s%s%s",
+		    machine, detail, volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
 /* Returns the step for a machine that does not answer although the store works and the machine may

@@ -147,7 +147,8 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 				      record->ns),
 			"deploy %s of namespace %s has a pending clean-up: %zu instance%s not "
 			"removed",
-			record->deploy, record->ns, record->n_left, record->n_left == 1 ? "" : "s");
+			record->deploy, record->ns, record->n_left, record->n_left == 1 ? "" : "s")
+			->mergeable = true;
 	else if (record->phase == DEPLOY_DONE && record->n_left && current)
 		problem_add(problems, PROBLEM_DEPLOY_LEFTOVERS,
 			    OBJECT_OF(record->ns, record->deploy),

@@ -8,6 +8,7 @@
 #include "lib/model/cluster/quorum.h"
 #include "lib/model/recovery/risk.h"
 #include "lib/store/timetable.h"
+#include "ployzctl/client/diagnosis/groups.h"
 #include "ployzctl/client/diagnosis/records.h"
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/client/workload/workload.h"
@@ -89,30 +90,26 @@ struct status {
 
 /* --- problems.c (pure) */
 
-/* Returns all problems, in the order of causes_find(). The caller owns the list. */
+/* Returns all problems with their causes and final steps, in the order of their groups. The caller
+ * owns the list. */
 struct problem_list *status_problems(const struct status *status);
 /* Adds the advice that is no problem. */
 void status_notes(const struct status *status, struct problem_list *notes);
+/* Ends a list of problems or notes: marks those of branches, drops those of rehearsals, names the
+ * schedules that will repair them, and sorts the list. */
+void status_conclude(const struct status *status, struct problem_list *list);
+/* Returns the namespace that the problem concerns, or NULL. The caller owns it. */
+char *status_namespace_of(const struct snapshot *snapshot, const struct problem *problem);
 
 /* --- causes.c (pure) */
 
-/* Sets each problem's `cause` to a problem without one, and sorts the list into groups. */
+/* Sets each problem's `cause` to a problem without one. A site gets the step of its cause. */
 void causes_find(const struct status *status, struct problem_list *problems);
 
-/* --- groups.c (pure) */
+/* --- repairs.c (pure) */
 
-/* Adjacent problems: what visitors get, then the cause, then its other effects. */
-struct problem_group {
-	const struct problem *first, *cause, *end;
-};
-/* Whether the problem states what the visitors of a route get. */
-bool problem_is_site(const struct problem *problem);
-bool problem_follows(const struct problem *problem, const struct problem *cause);
-/* Advances `group`, which is all zero at the start. Returns false after the last group. */
-bool groups_next(const struct problem_list *list, struct problem_group *group);
-size_t groups_count(const struct problem_list *list);
-/* Returns "cause", or "likely cause" if only the service knows the cause of such an effect. */
-const char *groups_cause_label(const char *effect_kind);
+/* `head` is that of the problem's namespace. */
+void repairs_advise(const struct status *status, const struct head *head, struct problem *problem);
 
 /* --- sites.c (pure) */
 
@@ -354,11 +351,5 @@ void risk_print_table(const struct risk *risk);
 
 /* `snapshot` may be NULL. */
 void open_route_problems(const struct snapshot *snapshot, struct problem_list *problems);
-
-/* --- branches.c (pure) */
-
-/* Also removes the problems of rehearsals. `snapshot` may be NULL. */
-void branch_problems(const struct snapshot *snapshot, uint64_t now_usec,
-		     struct problem_list *problems);
 
 #endif

@@ -308,7 +308,8 @@ static void add_notes(const struct status *status, const struct head *head,
 		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),
 			    protection_step(status, head, volume),
 			    "volume %s/%s has neither a standby nor an off-site backup%s", head->ns,
-			    volume->name, earlier ? " since it was created or imported" : "");
+			    volume->name, earlier ? " since it was created or imported" : "")
+			->mergeable = true;
 	}
 	if (paths && !counts_outside(status))
 		problem_add(

@@ -4,9 +4,12 @@
 #include "lib/model/gateway/trust.h"
 #include "lib/model/recovery/risk.h"
 #include "lib/model/rules/ancestry.h"
+#include "lib/model/rules/expiry.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/workload/pacing.h"
 #include "ployzctl/client/secrets/secrets.h"
+
+#define OVERDUE_USEC (3600 * 1000000ULL) /* after the date of a branch */
 
 /* --- the store */
 
@@ -119,7 +122,65 @@ static void protection_problems(const struct status *status, struct problem_list
 			    status->protection_error);
 }
 
+/* --- branches */
+
+static void overdue_problems(const struct snapshot *snapshot, struct problem_list *problems)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+		const uint64_t usec = expiry_usec(head);
+
+		if (usec && time_now_usec() > usec + OVERDUE_USEC && !head->open)
+			problem_date(problem_add(problems, PROBLEM_BRANCH_OVERDUE,
+						 OBJECT_OF(head->ns),
+						 next_step_new("run `ployzctl ns rm %s --volumes`",
+							       head->ns),
+						 "branch %s has expired, but has not been removed",
+						 head->ns),
+				     head->lineage->expires);
+	}
+}
+
 /* --- all problems */
+
+char *status_namespace_of(const struct snapshot *snapshot, const struct problem *problem)
+{
+	_cleanup_free_ char *schedule = problem_part(problem, "SCHEDULE");
+	_cleanup_free_ char *instance = problem_part(problem, "INSTANCE");
+
+	/* The name of a job is NAMESPACE/SERVICE, and the id of an instance NAMESPACE.SERVICE.… */
+	if (schedule && strchr(schedule, '/'))
+		return xstrndup(schedule, strcspn(schedule, "/"));
+	for (size_t i = 0; instance && i < snapshot->n_heads; i++)
+		if (head_instance(snapshot->heads[i].head, instance, NULL))
+			return xstrdup(snapshot->heads[i].head->ns);
+	if (instance && strchr(instance, '.'))
+		return xstrndup(instance, strcspn(instance, "."));
+	return problem_part(problem, "NAMESPACE");
+}
+
+void status_conclude(const struct status *status, struct problem_list *list)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < list->n_problems; i++) {
+		struct problem *problem = &list->problems[i];
+		_cleanup_free_ char *ns = status_namespace_of(status->snapshot, problem);
+		const struct snapshot_head *at = ns ? snapshot_head(status->snapshot, ns) : NULL;
+
+		if (at && head_is_rehearsal(at->head)) {
+			codec_clear(&problem_schema, problem);
+			continue;
+		}
+		if (at && at->head->lineage && !problem->branch)
+			problem->branch = steal(ns);
+		if (at)
+			repairs_advise(status, at->head, problem);
+		list->problems[kept++] = *problem;
+	}
+	list->n_problems = kept;
+	groups_order(list);
+}
 
 struct problem_list *status_problems(const struct status *status)
 {
@@ -145,9 +206,10 @@ struct problem_list *status_problems(const struct status *status)
 	status_deploy_problems(status, problems);
 	status_site_problems(status, problems);
 	open_route_problems(status->snapshot, problems);
-	branch_problems(status->snapshot, time_now_usec(), problems);
+	overdue_problems(status->snapshot, problems);
 	reboot_advise(status, problems);
 	causes_find(status, problems);
+	status_conclude(status, problems);
 	return problems;
 }
 

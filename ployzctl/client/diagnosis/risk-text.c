@@ -106,44 +106,6 @@ static bool is_alike(const struct risk_volume *a, const struct risk_volume *b)
 	       !a->taken == !b->taken;
 }
 
-/* Prints one line for the volumes that are like `first`. Returns false if it is the only one. */
-static bool print_alike(const struct risk_view *view, const struct risk_loss *loss,
-			const struct risk_volume *first)
-{
-	static const char *const nouns[] = { [RISK_STANDBY] = "their standbys",
-					     [RISK_BACKUP] = "their off-site backups",
-					     [RISK_SNAPSHOT] = "snapshots",
-					     [RISK_OLD_COPY] = "old copies" };
-	_cleanup_(strv_freep) char **names = NULL;
-	_cleanup_free_ char *list = NULL, *age = NULL, *place = NULL;
-	const char *oldest = first->taken;
-
-	for (size_t i = 0; i < loss->n_volumes; i++) {
-		const struct risk_volume *other = &loss->volumes[i];
-
-		if (!is_alike(first, other) || is_of_branch(view, other))
-			continue;
-		if (other < first)
-			return true;
-		strv_push(&names, xasprintf("%s/%s", other->ns, other->volume));
-		if (oldest && strcmp(other->taken, oldest) < 0)
-			oldest = other->taken;
-	}
-	if (strv_count(names) < 2)
-		return false;
-	list = strv_join(names, ", ");
-	age = age_of(oldest, time_now_usec());
-	place = first->to ? xasprintf(" on machine %s", first->to) : xstrdup("");
-	if (first->copy == RISK_NO_COPY)
-		terminal_line(view->to, LINE "volumes %s%s%s", "no copy", list,
-			      first->to ? ", which start empty" : "", place);
-	else
-		terminal_line(view->to, LINE "volumes %s return%s from %s, which are %s%s%s",
-			      "data", list, place, nouns[first->copy], age ? "up to " : "",
-			      age ?: "of unknown age", age ? " old" : "");
-	return true;
-}
-
 /* --- one loss */
 
 static char *name_of(const struct risk_service *service)
@@ -178,39 +140,58 @@ static void print_service(FILE *to, const struct risk_service *service)
 	print_ports(to, service);
 }
 
-static void print_volume(FILE *to, const struct risk_volume *volume)
+/* In the short form, the first of the volumes that are alike prints the line of all. */
+static void print_volume(const struct risk_view *view, const struct risk_loss *loss,
+			 const struct risk_volume *volume)
 {
-	static const char *const nouns[] = { [RISK_STANDBY] = "its standby",
-					     [RISK_BACKUP] = "its off-site backup",
-					     [RISK_SNAPSHOT] = "a snapshot",
-					     [RISK_OLD_COPY] = "an old copy" };
-	_cleanup_free_ char *age = age_of(volume->taken, time_now_usec());
-	_cleanup_free_ char *place =
-		volume->to ? xasprintf(" on machine %s", volume->to) : xstrdup("");
+	static const char *const sources[][2] = {
+		[RISK_STANDBY] = { "its standby", "their standbys" },
+		[RISK_BACKUP] = { "its off-site backup", "their off-site backups" },
+		[RISK_SNAPSHOT] = { "a snapshot", "snapshots" },
+		[RISK_OLD_COPY] = { "an old copy", "old copies" },
+	};
+	_cleanup_(strv_freep) char **names = NULL;
+	_cleanup_free_ char *list = NULL, *age = NULL, *place = NULL;
+	const char *oldest = volume->taken, *starts = NULL;
+	bool many = false;
 
+	for (const struct risk_volume *other = loss->volumes;
+	     other < loss->volumes + loss->n_volumes; other++) {
+		if (other != volume &&
+		    (!view->is_brief || !is_alike(volume, other) || is_of_branch(view, other)))
+			continue;
+		if (other < volume)
+			return;
+		strv_push(&names, xasprintf("%s/%s", other->ns, other->volume));
+		if (oldest && strcmp(other->taken, oldest) < 0)
+			oldest = other->taken;
+	}
+	many = strv_count(names) > 1;
+	list = strv_join(names, ", ");
+	age = age_of(oldest, time_now_usec());
+	place = volume->to ? xasprintf(" on machine %s", volume->to) : xstrdup("");
+	starts = many ? ", which start empty" : ", which starts empty";
 	if (volume->copy != RISK_NO_COPY)
-		terminal_line(to, LINE "volume %s/%s returns%s from %s, which is %s%s", "data",
-			      volume->ns, volume->volume, place, nouns[volume->copy],
-			      age ?: "of unknown age", age ? " old" : "");
+		terminal_line(view->to, LINE "volume%s %s return%s%s from %s, which %s %s%s%s",
+			      "data", many ? "s" : "", list, many ? "" : "s", place,
+			      sources[volume->copy][many], many ? "are" : "is",
+			      many && age ? "up to " : "", age ?: "of unknown age",
+			      age ? " old" : "");
 	else
-		terminal_line(to, LINE "volume %s/%s%s%s",
-			      volume->refused && !volume->to ? "blocked" : "no copy", volume->ns,
-			      volume->volume, volume->to ? ", which starts empty" : "", place);
+		terminal_line(view->to, LINE "volume%s %s%s%s",
+			      volume->refused && !volume->to ? "blocked" : "no copy",
+			      many ? "s" : "", list, volume->to ? starts : "", place);
 	for (char **reason = volume->refused; reason && *reason; reason++)
-		terminal_line(to, LINE "%s", "", *reason);
+		terminal_line(view->to, LINE "%s", "", *reason);
 }
 
 static void print_data(const struct risk_view *view, const struct risk_loss *loss, bool fails_over)
 {
 	FILE *to = view->to;
 
-	for (size_t i = 0; i < loss->n_volumes; i++) {
-		const struct risk_volume *volume = &loss->volumes[i];
-
-		if (!is_of_branch(view, volume) &&
-		    !(view->is_brief && print_alike(view, loss, volume)))
-			print_volume(to, volume);
-	}
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (!is_of_branch(view, &loss->volumes[i]))
+			print_volume(view, loss, &loss->volumes[i]);
 	for (char **what = loss->uncopied; what && *what; what++)
 		terminal_line(to, LINE "%s", "no copy", *what);
 	for (char **service = loss->pulled; service && *service; service++)

@@ -289,6 +289,7 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 	_cleanup_free_ char *taken = status_due_text(taken_s), *lack = NULL;
 	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
+	bool is_overdue = false;
 
 	/* Measures the delay of a missing standby from the last commit, because that commit may
 	 * have created the volume. */
@@ -327,13 +328,15 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 		step = next_step_new("correct that, and run `ployzctl volume standby %s`", ns);
 	} else {
 		why = "should have refreshed it";
+		is_overdue = true;
 		step = next_step_new("run `ployzctl schedule run %s`; `ployzctl schedule show %s` "
 				     "has the earlier runs",
 				     name, name);
 	}
 	problem_add(problems, PROBLEM_STANDBY_STALE, OBJECT_OF(ns, volume->name), step,
 		    "the standby of volume %s/%s is %s%s, and schedule %s %s", ns, volume->name,
-		    taken_s ? "of " : "missing", taken_s ? taken : "", name, why);
+		    taken_s ? "of " : "missing", taken_s ? taken : "", name, why)
+		->mergeable = is_overdue;
 	return true;
 }
 

@@ -125,7 +125,8 @@ static void add_down(const struct site *site, enum outage outage, char *const *g
 	problem_add(problems, PROBLEM_SITE_DOWN, OBJECT_OF(ns, site->route->key),
 		    next_step_new("%s", step ?: "run `ployzctl route ls`"), "%s %s down%s%s: %s",
 		    site->name, outage == OUTAGE_PROXY ? "may be" : "is", gateways ? " on " : "",
-		    where, why);
+		    where, why)
+		->mergeable = outage != OUTAGE_PROXY && !gateways;
 }
 
 /* Reports a route that is down. Does not consult the gateways if the machines report no usable
@@ -254,6 +255,7 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
 	const struct route_verdict found = verdict_of(status, head, site->route);
 	const bool hangs = 2 * found.period.abandoned > found.period.errors;
 	_cleanup_free_ char *period = NULL, *target = NULL;
+	struct problem *problem = NULL;
 
 	if (found.health != ROUTE_FAILING || site->route->options.redirect ||
 	    traffic_error_age_usec(&status->traffic, head->ns, site->route) >
@@ -263,14 +265,15 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
 	target = found.replica ? xasprintf("instance %s on machine %s", found.replica->instance,
 					   found.replica->machine)
 			       : xasprintf("%s/%s", head->ns, site->service->name);
-	problem_add(problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
-		    errors_step(site, &found),
-		    "%s %s: %lld of %lld requests to %s %s in the last %s%s", site->name,
-		    hangs ? "does not answer in time" : "answers with errors",
-		    (long long)(hangs ? found.period.abandoned : found.period.errors),
-		    (long long)found.period.requests, target, hangs ? "were abandoned" : "failed",
-		    period, found.replica ? ", while other replicas answer" : "")
-		->severity = !found.replica;
+	problem = problem_add(
+		problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
+		errors_step(site, &found), "%s %s: %lld of %lld requests to %s %s in the last %s%s",
+		site->name, hangs ? "does not answer in time" : "answers with errors",
+		(long long)(hangs ? found.period.abandoned : found.period.errors),
+		(long long)found.period.requests, target, hangs ? "were abandoned" : "failed",
+		period, found.replica ? ", while other replicas answer" : "");
+	problem->severity = !found.replica;
+	problem->mergeable = !hangs;
 	return true;
 }
 

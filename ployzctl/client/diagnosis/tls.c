@@ -96,7 +96,8 @@ void status_tls_problems(const struct status *status, struct problem_list *probl
 		else if (!view->certificate.serial)
 			problem_add(problems, PROBLEM_CERTIFICATE_MISSING, OBJECT_OF(view->host),
 				    next_step_new("run `ployzctl cert ls`"),
-				    "host %s has no certificate yet", view->host);
+				    "host %s has no certificate yet", view->host)
+				->mergeable = true;
 	}
 	for (size_t i = 0; i < status->n_routes; i++)
 		gateway_problems(status, &status->routes[i], problems);

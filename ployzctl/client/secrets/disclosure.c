@@ -85,30 +85,32 @@ static char *label_of(const struct secret *secret, char *const *variables)
 void disclosure_note(const struct keyring *keyring, const struct map *releases, const char *machine,
 		     struct problem_list *notes)
 {
-	_cleanup_(strv_freep) char **labels = NULL, **steps = NULL;
-	_cleanup_free_ char *list = NULL, *step = NULL;
+	const struct problem_cause cause = { (char *)problem_kind_name(PROBLEM_SECRETS_DISCLOSED),
+					     (char *)machine };
 
 	for (struct map_item *i = NULL; (i = map_next(&keyring->secrets, i));) {
 		const struct secret *secret = i->value;
 		_cleanup_(strv_freep) char **variables = NULL;
+		_cleanup_free_ char *label = NULL;
+		struct problem *effect = NULL;
 
 		if (!is_disclosed(secret, map_get(releases, secret->ns), machine, &variables))
 			continue;
-		strv_push(&labels, label_of(secret, variables));
-		strv_push_unique(&steps, xstrdup(renewals[use_of(secret)]));
+		problem_add(
+			notes, PROBLEM_SECRETS_DISCLOSED, OBJECT_OF(machine),
+			next_step_new("if its disk was wiped, run `ployzctl machine rm %s "
+				      "--wiped`; otherwise replace them as `ployzctl doctor -v` "
+				      "states, or end this note with `ployzctl machine rm %s "
+				      "--dismiss`",
+				      machine, machine),
+			"the removed machine %s could decrypt secrets that are in use", machine);
+		label = label_of(secret, variables);
+		effect = problem_add(notes, PROBLEM_SECRETS_DISCLOSED,
+				     OBJECT_OF(machine, secret->ns, secret->name),
+				     next_step_new("%s", renewals[use_of(secret)]),
+				     "machine %s could decrypt %s", machine, label);
+		effect->cause = effect->cause ?: codec_copy(&problem_cause_schema, &cause);
 	}
-	if (!labels)
-		return;
-	strv_sort(labels);
-	list = strv_join(labels, ", ");
-	step = strv_join(steps, "; ");
-	problem_add(notes, PROBLEM_SECRETS_DISCLOSED, OBJECT_OF(machine),
-		    next_step_new("if its disk was wiped, run `ployzctl machine rm %s --wiped`; "
-				  "otherwise %s; if the remaining values are not confidential, run "
-				  "`ployzctl machine rm %s --dismiss`",
-				  machine, step, machine),
-		    "the removed machine %s could decrypt secrets that are in use: %s", machine,
-		    list);
 }
 
 /* --- new versions with an old value */

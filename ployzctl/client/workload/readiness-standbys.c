@@ -167,18 +167,19 @@ static void check_guarded(const struct workload *workload, const struct head *he
 		return;
 	if (!response)
 		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
-			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`, or to "
+			    next_step_new("run `ployzctl volume standby %s/%s`, or to "
 					  "do without one `ployzctl volume rm %s/%s standby --yes`",
 					  ns, volume->name, ns, volume->name),
 			    "volume %s/%s no longer has a standby on another machine", ns,
-			    volume->name);
+			    volume->name)
+			->mergeable = true;
 	else if (is_silent(response) && !volume->standbys &&
 		 !streq(response->machine, volume->machine))
 		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
-			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`", ns,
-					  volume->name),
+			    next_step_new("run `ployzctl volume standby %s/%s`", ns, volume->name),
 			    "volume %s/%s has no standby on a machine that answers", ns,
-			    volume->name);
+			    volume->name)
+			->mergeable = true;
 }
 
 static void check_ahead(const struct head_volume *volume, const struct standby *marked,

@@ -145,23 +145,18 @@ static void add_lost_volume(const struct workload *workload, const struct head *
 				      head->services[i].name);
 	if (!offer && !complete)
 		offer = xasprintf(NEXT_SHOW_COPIES, head->ns, volume->name);
-	if (offer) {
-		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
-			    next_step_new("%s", offer),
-			    "volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
-			    users.size ? users.text : "", volume->machine);
-		return;
-	}
-	problem_add(
-		problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
-		next_step_new(
+	if (!offer && head->lineage)
+		offer = xasprintf("run `ployzctl ns rm %s --volumes`", head->ns);
+	if (!offer)
+		offer = xasprintf(
 			"`ployzctl volume show %s/%s` lists other copies, and how to adopt one; to "
 			"give up the lost one, run `ployzctl volume rm %s/%s --on %s --yes`; %s",
 			head->ns, volume->name, head->ns, volume->name, volume->machine,
 			users.size ? "then deploy the namespace again"
-				   : "until then no deploy can mount it"),
-		"volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
-		users.size ? users.text : "", volume->machine);
+				   : "until then no deploy can mount it");
+	problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
+		    next_step_new("%s", offer), "volume %s/%s%s lost: machine %s was removed",
+		    head->ns, volume->name, users.size ? users.text : "", volume->machine);
 }
 
 static const struct head_volume *lost_mount(const struct service_case *s)
@@ -231,10 +226,7 @@ static char *unobserved_step(const struct service_case *s, const struct response
 
 bool readiness_is_healable(const struct service *service)
 {
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].volume)
-			return false;
-	return !service_stays_bound(service) && !service->once &&
+	return !service_has_volume(service) && !service_stays_bound(service) && !service->once &&
 	       service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
 }
 

@@ -5,7 +5,6 @@
 #include "ployzctl/client/diagnosis/witnesses.h"
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/cluster/machines/risk.h"
-#include "ployzctl/core/screen.h"
 
 /* The heads and the members, and the copies on those. Unlike a whole snapshot, they do not depend
  * on the facts, which a hostile machine can write. */
@@ -166,8 +165,7 @@ static void warn_of_copy(const struct holdings *holdings, const struct inventory
 }
 
 /* Only the records tell what a machine that does not answer has. */
-static void warn_of_unlisted(const struct ployzctl *ctl, const struct holdings *holdings,
-			     const char *machine)
+static void warn_of_unlisted(const struct holdings *holdings, const char *machine)
 {
 	const struct inventory *inventory = &holdings->inventory;
 	_cleanup_(strv_freep) char **volumes = NULL;
@@ -180,15 +178,10 @@ static void warn_of_unlisted(const struct ployzctl *ctl, const struct holdings *
 			strv_push(&volumes, xasprintf("%s/%s", item->ns, item->volume));
 	}
 	list = strv_join(volumes, ", ");
-	if (screen_is_brief(ctl) && strv_count(volumes) > 1)
-		terminal_line(stderr,
-			      "the cluster loses the standbys of volumes %s with machine %s", list,
+	if (volumes)
+		terminal_line(stderr, "the cluster loses the %s %s with machine %s",
+			      volumes[1] ? "standbys of volumes" : "standby of volume", list,
 			      machine);
-	else
-		for (char **volume = volumes; volume && *volume; volume++)
-			terminal_line(stderr,
-				      "the cluster loses the standby of volume %s with machine %s",
-				      *volume, machine);
 	if (inventory->n_items)
 		terminal_line(
 			stderr,
@@ -248,7 +241,7 @@ int machine_loss_warn(struct ployzctl *ctl, const char *machine, bool force,
 			warn_of_copy(&holdings, &inventory->items[i]);
 	if (!ret->silent)
 		return 0;
-	warn_of_unlisted(ctl, &holdings, machine);
+	warn_of_unlisted(&holdings, machine);
 	return warn_unless_lost(ctl, &holdings, machine) < 0 ? await_report(ctl, NULL) : 0;
 }
 

@@ -381,6 +381,24 @@ static void removal_clear(struct removal *removal)
 	problem_list_clear(&removal->secrets);
 }
 
+/* Reports a refusal before the question. The removal itself reports any other failure, so that a
+ * hostile machine cannot prevent it by making the store slow. */
+static int check_removal(const struct removal *removal)
+{
+	const struct machine_state request = { .machine = removal->machine,
+					       .life_cycle = MACHINE_REMOVED,
+					       .force = removal->options->force };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const int r = await_answer(removal->ctl, SUBJECT_MACHINE_CHECK, &request, REQUEST_USEC,
+				   NULL, &failure);
+	const bool is_refused =
+		failure.code == FAILURE_REFUSED || failure.code == FAILURE_NOT_FOUND;
+
+	if (r == -EINTR || (r < 0 && is_refused && failure.cause != CAUSE_UNAUTHORISED))
+		return await_report(removal->ctl, &failure);
+	return 0;
+}
+
 /* Names the volumes at stake, asks, and seals the secrets. Returns 0 or an exit code. */
 static int confirm_removal(struct removal *removal)
 {
@@ -488,19 +506,14 @@ static void name_secrets(struct removal *removal, const struct member *member)
 	if (!is_local(removal) && !member->wiped)
 		machine_secrets_find(removal->ctl, member->id, &removal->secrets);
 	fflush(stdout);
+	/* A machine that has removed itself cannot run `doctor`, which lists each secret. */
 	for (size_t i = 0; i < removal->secrets.n_problems; i++) {
 		const struct problem *note = &removal->secrets.problems[i];
 
-		/* A machine that has removed itself cannot run `doctor`. */
-		if (screen_is_brief(removal->ctl) && !is_local(removal) &&
-		    problem_kind_of(note) == PROBLEM_SECRETS_DISCLOSED)
-			screen_next(removal->ctl, stderr,
-				    "replace the secrets that it could decrypt, which `ployzctl "
-				    "doctor -v` lists, or wipe its disk and run `ployzctl machine "
-				    "rm %s --wiped`",
-				    member->id);
-		else
+		if (is_local(removal) || !screen_omits(removal->ctl))
 			terminal_line(stderr, "note: %s; %s", note->what, note->next);
+		else if (!note->cause)
+			screen_next(removal->ctl, stderr, "%s; %s", note->what, note->next);
 	}
 }
 
@@ -515,14 +528,16 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 
 	if (!code && (removal.options->wiped || removal.options->dismiss))
 		return machine_secrets_wiped(ctl, removal.machine, !removal.options->wiped);
+	if (!code)
+		code = check_successors(ctl, removal.options->with);
+	if (!code && !ctl->options.yes)
+		code = check_removal(&removal);
 	if (code)
 		return code;
 	hosts_warn(ctl, (char *const[]){ removal.machine, NULL },
 		   "change the DNS records, because a removed machine serves no visitors");
 	code = confirm_removal(&removal);
 	ctl->in_steps = true;
-	if (!code)
-		code = check_successors(ctl, removal.options->with);
 	if (!code && is_local(&removal))
 		machine_secrets_find(ctl, ctl->local, &removal.secrets);
 	if (!code)
@@ -537,14 +552,10 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
 	fflush(stdout);
-	if (removal.shown.silent && screen_is_brief(ctl))
+	if (removal.shown.silent)
 		screen_next(ctl, stderr,
-			    "delete it from any balancer, and run `ployzctl uninit` on it if it "
-			    "returns");
-	else if (removal.shown.silent)
-		terminal_line(stderr,
-			      "note: the machine does not know of its removal; delete it from "
-			      "any balancer, and run `ployzctl uninit` on it if it returns");
+			    "delete the machine from any balancer, and run `ployzctl uninit` on it "
+			    "if it returns");
 	context_remove_machine(ctl, member);
 	name_secrets(&removal, member);
 	inherit_schedules(ctl, member->id);

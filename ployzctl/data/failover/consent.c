@@ -54,9 +54,22 @@ bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 		       (int64_t)(shown_usec / 1000000);
 }
 
-char **consent_missing(const struct risk_loss *loss, char *const *branches, char ***down_branches)
+void consent_gaps_clear(struct failover_gaps *gaps)
 {
-	char **lines = NULL;
+	strv_free(gaps->lines);
+	strv_free(gaps->namespaces);
+}
+
+void consent_add_gap(struct failover_gaps *gaps, const char *ns, char *line)
+{
+	strv_push(&gaps->lines, line);
+	strv_push_unique(&gaps->namespaces, xstrdup(ns));
+}
+
+struct failover_gaps consent_missing(const struct risk_loss *loss, char *const *branches,
+				     char ***down_branches)
+{
+	struct failover_gaps gaps = {};
 
 	for (size_t i = 0; i < loss->n_services; i++) {
 		const struct risk_service *service = &loss->services[i];
@@ -66,9 +79,10 @@ char **consent_missing(const struct risk_loss *loss, char *const *branches, char
 		if (strv_contains(branches, service->ns))
 			strv_push_unique(down_branches, xstrdup(service->ns));
 		else
-			strv_push(&lines,
-				  xasprintf("service %s/%s: %s", service->ns, service->service,
-					    service->reason ?: "its deploy has not committed"));
+			consent_add_gap(
+				&gaps, service->ns,
+				xasprintf("service %s/%s: %s", service->ns, service->service,
+					  service->reason ?: "its deploy has not committed"));
 	}
 	for (size_t i = 0; i < loss->n_volumes; i++) {
 		const struct risk_volume *volume = &loss->volumes[i];
@@ -78,10 +92,11 @@ char **consent_missing(const struct risk_loss *loss, char *const *branches, char
 			strv_push_unique(down_branches, xstrdup(volume->ns));
 			continue;
 		}
-		strv_push(&lines, xasprintf("volume %s/%s: %s", volume->ns, volume->volume,
-					    volume->to ? "its deploy has not committed" : reason));
+		consent_add_gap(&gaps, volume->ns,
+				xasprintf("volume %s/%s: %s", volume->ns, volume->volume,
+					  volume->to ? "its deploy has not committed" : reason));
 	}
-	return lines;
+	return gaps;
 }
 
 const char *consent_question(const struct risk_loss *loss)
@@ -105,9 +120,9 @@ bool consent_leaves_out(const struct risk_loss *loss, char *const *branches)
 }
 
 /* Advises `restart` only for a service that is back, because that verb refuses a lost slot. */
-bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines)
+bool consent_add_unmigrated(const struct head *head, char *const *lost, struct failover_gaps *gaps)
 {
-	const size_t before = strv_count(*lines);
+	const size_t before = strv_count(gaps->lines);
 
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
@@ -120,15 +135,16 @@ bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***
 			is_back &= !strv_contains(lost, service->slots[j].machine);
 		command = migration_command(head->ns, service->name,
 					    streq(service->unmigrated, UNMIGRATED_PRE_DEPLOY));
-		strv_push(lines,
-			  is_back ? xasprintf("service %s/%s: its migration has not succeeded; "
-					      "to repeat it, run `%s`",
-					      head->ns, service->name, command)
-				  : xasprintf("service %s/%s: its migration has not succeeded; "
-					      "the next failover repeats it",
-					      head->ns, service->name));
+		consent_add_gap(
+			gaps, head->ns,
+			is_back ? xasprintf("service %s/%s: its migration has not succeeded; "
+					    "to repeat it, run `%s`",
+					    head->ns, service->name, command)
+				: xasprintf("service %s/%s: its migration has not succeeded; "
+					    "the next failover repeats it",
+					    head->ns, service->name));
 	}
-	return strv_count(*lines) > before;
+	return strv_count(gaps->lines) > before;
 }
 
 bool consent_follows_failover(const struct head *head)

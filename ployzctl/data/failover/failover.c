@@ -2,8 +2,6 @@
  * keeps no record of its own: each plan is of what the lost machines still have. */
 #include "ployzctl/data/failover/failover.h"
 
-#include "ployzctl/client/gateway/hosts.h"
-
 /* How long to wait for a lease without --wait. A schedule may hold one while a machine is lost. */
 #define DEFAULT_WAIT_USEC (300 * 1000000ULL)
 
@@ -186,17 +184,6 @@ static int bring_back(struct failover_task *failover, const struct risk_deploy *
 	}
 }
 
-static void print_next_steps(struct ployzctl *ctl, const struct risk_loss *agreed)
-{
-	if (!agreed->n_deploys)
-		return;
-	hosts_warn(ctl, agreed->machines, "change the DNS records");
-	terminal_line(
-		stderr,
-		"run `ployzctl doctor` for what remains: new standbys, and the return or removal "
-		"of the lost machines");
-}
-
 /* Reports what is still missing, and returns the exit code. Uses a new plan, so that the changes of
  * other commands count too. `code` is the exit code of the first failure. */
 static int conclude(struct failover_task *failover, int code)
@@ -204,46 +191,30 @@ static int conclude(struct failover_task *failover, int code)
 	struct ployzctl *ctl = failover->ctl;
 	const struct risk_loss *agreed = failover->agreed->losses;
 	_cleanup_(risk_freep) struct risk *after = NULL;
-	_cleanup_(strv_freep) char **missing = NULL, **faults = NULL;
-	_cleanup_free_ char *names = machines_phrase(agreed->machines);
+	_cleanup_(consent_gaps_clear) struct failover_gaps missing = {};
 	int unknown = agreed->n_deploys ? plan(failover, &after) : 0;
 	struct risk_loss *left = NULL;
+	size_t n_left = 0;
 	const char *hint = "correct these causes; the failover has committed";
 
 	if (unknown)
 		return unknown;
 	left = after ? after->losses : failover->agreed->losses;
 	missing = consent_missing(left, failover->branches, &failover->down_branches);
-	if (missing)
+	n_left = strv_count(missing.lines);
+	if (n_left)
 		hint = "start the machine, or correct these causes and " NEXT_REPEAT;
-	unknown = pages_check(ctl, agreed->machines, !missing, &faults, &failover->down_branches);
+	unknown = pages_check(ctl, agreed->machines, !n_left, &missing, &failover->down_branches);
 	if (unknown)
 		return unknown;
-	for (char **fault = faults; fault && *fault; fault++) {
-		strv_push(&missing, xstrdup(*fault));
-		strv_push(&left->notes, xstrdup(*fault));
+	for (size_t i = n_left; missing.lines && missing.lines[i]; i++) {
+		strv_push(&left->notes, xstrdup(missing.lines[i]));
 		left->complete = false;
 	}
 	if (ctl->options.json)
 		print_json(left);
-	if (failover->view.is_brief) {
-		result_print(failover, left, missing, hint, code != 0);
-		return missing && !code ? EXIT_FAILED : code;
-	}
-	print_next_steps(ctl, agreed);
-	result_print_branches(failover, stderr);
-	if (missing) {
-		session_refuse_details(FAILURE_FAILED, hint, missing,
-				       "cannot bring everything back from %s", names);
-		return code ?: EXIT_FAILED;
-	}
-	if (!code)
-		terminal_line(ctl->options.json ? stderr : stdout, "%s%s %s",
-			      failover->down_branches ? "apart from branches, " : "",
-			      agreed->n_deploys ? "all services are back from"
-						: "no service is left on",
-			      names);
-	return code;
+	result_print(failover, left, &missing, hint, code != 0);
+	return missing.lines && !code ? EXIT_FAILED : code;
 }
 
 static int execute(struct failover_task *failover)

@@ -12,22 +12,32 @@
 
 /* --- consent.c (pure decision) */
 
+/* What does not work after a failover. */
+struct failover_gaps {
+	char **lines;
+	char **namespaces; /* that the lines concern */
+};
+void consent_gaps_clear(struct failover_gaps *gaps);
+/* Takes ownership of the line. */
+void consent_add_gap(struct failover_gaps *gaps, const char *ns, char *line);
+
 const struct risk_deploy *consent_deploy(const struct risk_loss *loss, const char *ns);
 /* Whether the namespace's deploy in `fresh` gives up nothing but what `agreed` has shown. */
 bool consent_covers(const struct risk_loss *agreed, const struct risk_loss *fresh, const char *ns);
 /* Whether a backup has the writes that `agreed` has shown for the volume. */
 bool consent_covers_backup(const struct risk_loss *agreed, const char *ns,
 			   const struct restored_volume *volume);
-/* Returns a line for each service and mounted volume that the lost machines still have. One of the
- * `branches` is added to *down_branches instead. The caller owns the list. */
-char **consent_missing(const struct risk_loss *loss, char *const *branches, char ***down_branches);
+/* Returns a gap for each service and mounted volume that the lost machines still have. One of the
+ * `branches` is added to *down_branches instead. */
+struct failover_gaps consent_missing(const struct risk_loss *loss, char *const *branches,
+				     char ***down_branches);
 /* Returns the question, which is static. */
 const char *consent_question(const struct risk_loss *loss);
 /* Whether the plan lacks a service or a mounted volume, apart from those of `branches`. */
 bool consent_leaves_out(const struct risk_loss *loss, char *const *branches);
 /* Adds a line for each migration that the head's failover has not completed. Returns whether there
  * is one. */
-bool consent_add_unmigrated(const struct head *head, char *const *lost, char ***lines);
+bool consent_add_unmigrated(const struct head *head, char *const *lost, struct failover_gaps *gaps);
 /* Whether the namespace's last revision is a failover, apart from restarts and heals. */
 bool consent_follows_failover(const struct head *head);
 
@@ -80,7 +90,7 @@ int machines_await_loss(struct ployzctl *ctl, char *const *names, struct risk_re
 /* Adds a line for each site and migration that does not work after a failover, also after that of
  * an earlier command. With `retries`, a failing page is requested again for some time. A branch
  * is added to *down_branches instead. */
-int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults,
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, struct failover_gaps *gaps,
 		char ***down_branches);
 
 /* --- deploy.c */
@@ -104,13 +114,11 @@ bool failover_open_source(struct failover_task *failover);
 
 /* --- result.c */
 
-/* Names the branches that are not back. */
-void result_print_branches(const struct failover_task *failover, FILE *to);
-/* Ends the short form. `left` is what the lost machines still have, and `missing` has the lines of
+/* Ends the output. `left` is what the lost machines still have, and `missing` has the lines of
  * consent_missing() and pages_check(), whose step is `hint`. `has_failed`: a deploy has printed an
  * error. */
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
-		  char *const *missing, const char *hint, bool has_failed);
+		  const struct failover_gaps *missing, const char *hint, bool has_failed);
 
 /* --- failover.c */
 

@@ -16,26 +16,36 @@ static const struct slot *surviving_slot(const struct head_service *service, cha
 
 static void add_pages(struct ployzctl *ctl, const struct head *head,
 		      const struct manifest *manifest, char *const *lost, uint64_t until_usec,
-		      char ***faults)
+		      struct failover_gaps *gaps)
 {
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const struct service *service = &manifest->services[i];
-		const struct slot *slot = surviving_slot(head_service(head, service->name), lost);
+		const struct head_service *committed = head_service(head, service->name);
+		struct page_test test = { .ns = head->ns,
+					  .service = service,
+					  .slot = surviving_slot(committed, lost),
+					  .until_usec = until_usec };
 		_cleanup_free_ char *fault = NULL;
 		int64_t status = 0;
 
-		if (!slot || !service_page_port(service))
+		if (!test.slot || !service_page_port(service))
 			continue;
-		fault = page_test(ctl, &(struct page_test){ head->ns, service, slot, until_usec },
-				  &status);
+		test.before = committed->page_status ?: PAGE_UNKNOWN;
+		fault = page_test(ctl, &test, &status);
 		if (fault)
-			strv_push(faults, xasprintf("service %s/%s: %s; see `ployzctl logs %s/%s`",
-						    head->ns, service->name, fault, head->ns,
-						    service->name));
+			consent_add_gap(gaps, head->ns,
+					xasprintf("service %s/%s: %s; see `ployzctl logs %s/%s`",
+						  head->ns, service->name, fault, head->ns,
+						  service->name));
+		else if (status && !page_works(status))
+			terminal_line(stderr,
+				      "note: service %s/%s answers GET / with status %lld; that "
+				      "page failed at its deploy too",
+				      head->ns, service->name, (long long)status);
 	}
 }
 
-int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***faults,
+int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, struct failover_gaps *gaps,
 		char ***down_branches)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -47,9 +57,9 @@ int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***f
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
 		_cleanup_(release_freep) struct release *release = NULL;
-		_cleanup_(strv_freep) char **of_branch = nullptr;
-		char ***lines = head->lineage ? &of_branch : faults;
-		const bool migrated = !consent_add_unmigrated(head, lost, lines);
+		_cleanup_(consent_gaps_clear) struct failover_gaps of_branch = {};
+		struct failover_gaps *own = head->lineage ? &of_branch : gaps;
+		const bool migrated = !consent_add_unmigrated(head, lost, own);
 		int code = 0;
 
 		if (consent_follows_failover(head))
@@ -58,8 +68,8 @@ int pages_check(struct ployzctl *ctl, char *const *lost, bool retries, char ***f
 			return code;
 		if (release)
 			add_pages(ctl, head, release->manifest, lost,
-				  retries && migrated ? until_usec : 0, lines);
-		if (of_branch)
+				  retries && migrated ? until_usec : 0, own);
+		if (of_branch.lines)
 			strv_push_unique(down_branches, xstrdup(head->ns));
 	}
 	return 0;

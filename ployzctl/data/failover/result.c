@@ -1,4 +1,4 @@
-/* Ends a failover on a terminal: what works, what is lost, what is down, and the next steps. */
+/* Ends a failover: what works, what is lost, what is down, and the next steps. */
 #include "ployzctl/data/failover/failover.h"
 
 #include "ployzctl/client/gateway/hosts.h"
@@ -6,27 +6,17 @@
 
 struct result {
 	const struct failover_task *failover;
+	FILE *to;
 	const struct risk_loss *agreed, *left;
-	char **down;	    /* the namespaces that have a line in `missing` */
+	char *const *down;  /* the namespaces that have a gap */
 	char **serving;	    /* the other members */
 	char **misdirected; /* the results of hosts_of_machine() */
 };
 
 static void result_clear(struct result *result)
 {
-	strv_free(result->down);
 	strv_free(result->serving);
 	strv_free(result->misdirected);
-}
-
-/* Each line begins with `service NAMESPACE/` or `volume NAMESPACE/`. */
-static void find_down(struct result *result, char *const *missing)
-{
-	for (; missing && *missing; missing++) {
-		const char *name = *missing + strcspn(*missing, " ") + 1;
-
-		strv_push_unique(&result->down, xstrndup(name, strcspn(name, "/")));
-	}
 }
 
 static void look_up_hosts(struct result *result)
@@ -76,19 +66,19 @@ static void print_back(const struct result *result, bool is_complete)
 	phrase = screen_phrase("namespace", "namespaces", names);
 	list = screen_names(sites);
 	if (is_complete)
-		terminal_line(stdout, "%s %s",
+		terminal_line(result->to, "%s %s",
 			      names ? "all services are back from" : "no service is left on",
 			      machines);
 	else if (names)
-		terminal_line(stdout, "%s %s back", phrase, names[1] ? "are" : "is");
+		terminal_line(result->to, "%s %s back", phrase, names[1] ? "are" : "is");
 	if (sites)
-		terminal_line(stdout, "  %s: served by %s", list,
+		terminal_line(result->to, "  %s: served by %s", list,
 			      result->serving ? serving : "the other machines");
 	if (sites && result->misdirected)
-		terminal_line(stdout,
+		terminal_line(result->to,
 			      "  visitors reach them only after you change the DNS records");
 	else if (sites)
-		terminal_line(stdout, "  visitors who use the address of %s need another one",
+		terminal_line(result->to, "  visitors who use the address of %s need another one",
 			      machines);
 }
 
@@ -127,24 +117,13 @@ static void print_lost(const struct result *result)
 	time = oldest_usec ? status_due_text((int64_t)(oldest_usec / 1000000))
 			   : xstrdup("an unknown time");
 	if (count == 1)
-		terminal_line(stdout, "1 volume has lost the writes since %s", time);
+		terminal_line(result->to, "1 volume has lost the writes since %s", time);
 	else if (count)
-		terminal_line(stdout,
+		terminal_line(result->to,
 			      "%zu volumes have lost their last writes, at most those since %s",
 			      count, time);
 	if (empty)
-		terminal_line(stdout, "%s had no copy, and began empty", phrase);
-}
-
-void result_print_branches(const struct failover_task *failover, FILE *to)
-{
-	char *const *branches = failover->down_branches;
-	_cleanup_free_ char *machines = machines_phrase(failover->agreed->losses->machines);
-	_cleanup_free_ char *phrase = screen_phrase("branch", "branches", branches);
-
-	if (branches)
-		terminal_line(to, "%s %s down with %s", phrase, branches[1] ? "stay" : "stays",
-			      machines);
+		terminal_line(result->to, "%s had no copy, and began empty", phrase);
 }
 
 static void print_down(const struct result *result, char *const *missing, const char *hint)
@@ -153,40 +132,43 @@ static void print_down(const struct result *result, char *const *missing, const 
 	const struct pairs *doubts = &result->failover->doubts;
 	char *const *branches = result->failover->down_branches;
 	_cleanup_free_ char *machines = machines_phrase(result->agreed->machines);
-	_cleanup_free_ char *down = screen_phrase("namespace", "namespaces", result->down);
+	_cleanup_free_ char *phrase = screen_phrase("branch", "branches", branches);
 
 	for (size_t i = 0; i < doubts->count; i++)
 		if (!strv_contains(result->down, doubts->items[i].key) &&
 		    !strv_contains(branches, doubts->items[i].key))
-			terminal_line(stdout, "namespace %s may still be down: %s",
+			terminal_line(result->to, "namespace %s may still be down: %s",
 				      doubts->items[i].key, doubts->items[i].value);
 	if (result->down) {
 		session_refuse_details(FAILURE_FAILED, NULL, missing,
-				       "cannot bring all of %s back from %s", down, machines);
+				       "cannot bring everything back from %s", machines);
 		screen_next(ctl, stderr, "%s", hint);
 	}
-	result_print_branches(result->failover, stdout);
+	if (branches)
+		terminal_line(result->to, "%s %s down with %s", phrase,
+			      branches[1] ? "stay" : "stays", machines);
 }
 
 void result_print(const struct failover_task *failover, const struct risk_loss *left,
-		  char *const *missing, const char *hint, bool has_failed)
+		  const struct failover_gaps *missing, const char *hint, bool has_failed)
 {
 	_cleanup_(result_clear) struct result result = { .failover = failover,
 							 .agreed = failover->agreed->losses,
-							 .left = left };
+							 .left = left,
+							 .down = missing->namespaces };
 	struct ployzctl *ctl = failover->ctl;
 
-	find_down(&result, missing);
+	result.to = ctl->options.json ? stderr : stdout;
 	if (result.agreed->n_deploys)
 		look_up_hosts(&result);
+	print_back(&result, !result.down && !failover->down_branches && !failover->doubts.count &&
+				    !has_failed);
+	print_lost(&result);
 	for (char **hosts = result.misdirected; hosts && *hosts; hosts++)
 		screen_next(ctl, stderr, "change the DNS records, because %s", *hosts);
-	print_back(&result,
-		   !missing && !failover->down_branches && !failover->doubts.count && !has_failed);
-	print_lost(&result);
-	print_down(&result, missing, hint);
-	if (has_failed && !missing)
-		terminal_line(stdout, "the failover has committed, but with the errors above");
-	if (result.agreed->n_deploys || missing)
+	print_down(&result, missing->lines, hint);
+	if (has_failed && !result.down)
+		terminal_line(result.to, "the failover has committed, but with the errors above");
+	if (result.agreed->n_deploys || result.down)
 		screen_next(ctl, stderr, "run `ployzctl doctor` for what remains");
 }

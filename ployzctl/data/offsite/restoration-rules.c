@@ -240,24 +240,24 @@ static bool is_left(const struct offsite_state *state, const struct restoration 
 bool restoration_continue(const struct offsite_state *state, struct restoration *restorations,
 			  size_t count)
 {
-	bool continues = false;
+	bool is_resumed = false;
 
 	for (size_t i = 0; i < count; i++)
-		continues |= is_left(state, &restorations[i]);
-	for (size_t i = 0; continues && i < count; i++) {
+		is_resumed |= is_left(state, &restorations[i]);
+	for (size_t i = 0; is_resumed && i < count; i++) {
 		struct restoration *restoration = &restorations[i];
 
 		restoration->done = restoration->head && !head_is_empty(restoration->head) &&
 				    !is_left(state, restoration);
 	}
-	return continues;
+	return is_resumed;
 }
 
 enum existing restoration_judge_existing(const struct backup_source *source,
 					 const struct restoration *restoration,
-					 const struct head *head, bool continues)
+					 const struct head *head, bool is_resumed)
 {
-	if (continues && (!restoration || restoration->done))
+	if (is_resumed && (!restoration || restoration->done))
 		return EXISTING_KEPT;
 	if (!restoration || !head->restored || !head->n_services ||
 	    backup_list_has_store(&source->list, source->origin->store))

@@ -131,7 +131,7 @@ static int refuse_other_backup(const struct recovering *recovering, const struct
 
 /* Refuses the restore of a whole cluster that has a namespace which is not from an earlier attempt,
  * unless an unfinished restore continues. */
-static int check_heads(struct recovering *recovering, bool continues)
+static int check_heads(struct recovering *recovering, bool is_resumed)
 {
 	const struct snapshot *snapshot = recovering->inventory.snapshot;
 
@@ -148,7 +148,7 @@ static int check_heads(struct recovering *recovering, bool continues)
 			if (streq(recovering->restorations[j].ns, head->ns))
 				restoration = &recovering->restorations[j];
 		existing = restoration_judge_existing(&recovering->source, restoration, head,
-						      continues);
+						      is_resumed);
 		if (existing == EXISTING_OTHER_BACKUP)
 			return refuse_other_backup(recovering, head);
 		if (restoration)

@@ -134,7 +134,7 @@ enum existing {
 /* Judges a namespace that a restore of the whole cluster finds. `restoration` may be NULL. */
 enum existing restoration_judge_existing(const struct backup_source *source,
 					 const struct restoration *restoration,
-					 const struct head *head, bool continues);
+					 const struct head *head, bool is_resumed);
 /* Returns the `internal` of the deploy that brings the namespace back; `has_lineage`: that deploy
  * makes a branch. */
 bool restoration_isolates(const struct restoration *restoration, bool has_lineage);

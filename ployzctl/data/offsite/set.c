@@ -551,15 +551,19 @@ static int add_schedule(struct setup *setup, struct failure *failure)
 
 /* Sets up the repository, the settings and the schedule. Takes the turn first, because the test
  * removes a snapshot and so must not run during a backup. */
-static int configure(struct setup *setup)
+static int configure(struct setup *setup, const struct command *command)
 {
 	struct ployzctl *ctl = setup->ctl;
 	_cleanup_(turn_clear) struct turn turn = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 
-	if (repository_open(ctl, setup->wanted->recovery, &setup->repository, &failure) < 0 ||
-	    turn_take(ctl, &turn, &failure) < 0)
+	if (repository_open(ctl, setup->wanted->recovery, &setup->repository, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = command->proceed ? command->proceed(command->userdata) : 0;
+	if (code)
+		return code;
+	if (turn_take(ctl, &turn, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = open_or_create(setup);
 	setup->opened = !code;
@@ -668,7 +672,7 @@ int verb_offsite_set(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	complete(&setup);
-	code = configure(&setup);
+	code = configure(&setup, command);
 	if (code && setup.opened)
 		terminal_line(stderr,
 			      "keep %s for the next attempt: it has the repository's password",

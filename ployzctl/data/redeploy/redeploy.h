@@ -18,6 +18,9 @@
 extern const struct verb_options options_branch;
 int branch_run(struct ployzctl *ctl, const struct command *command,
 	       const struct earlier_backups *backups);
+
+/* --- branch-manifest.c */
+
 /* Takes the words OLD=NEW of --host, which may be NULL. */
 int branch_take_hosts(char *const *words, struct lineage *lineage);
 /* Checks that the manifest can have a branch, and makes it that of `ns`. `parent` is the lineage of

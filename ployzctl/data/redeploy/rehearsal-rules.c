@@ -2,7 +2,6 @@
 #include "ployzctl/data/redeploy/rehearsal.h"
 
 #include "lib/model/rules/http-port.h"
-#include "lib/model/rules/mounts.h"
 
 /* For a service that may be a database as well as a worker with a volume. */
 static constexpr uint64_t UNSURE_GRACE_USEC = 10 * 1000000ULL;
@@ -10,14 +9,6 @@ static constexpr uint64_t UNSURE_GRACE_USEC = 10 * 1000000ULL;
 static constexpr uint64_t GIVING_UP_USEC = 900 * 1000ULL;
 
 /* --- the manifests */
-
-bool rehearsal_is_database(const struct manifest *manifest, const struct service *service)
-{
-	for (size_t i = 0; i < manifest->n_volumes; i++)
-		if (service_writes_exclusive(manifest, service, manifest->volumes[i].name))
-			return true;
-	return false;
-}
 
 const struct manifest *rehearsal_old_tests(const struct manifest *old, const struct manifest *new)
 {
@@ -47,7 +38,7 @@ static uint64_t grace_of(const struct manifest *manifest, const struct service *
 {
 	bool has_clients = service->n_ports;
 
-	if (!rehearsal_is_database(manifest, service))
+	if (!service_is_sole_writer(manifest, service))
 		return 0;
 	for (size_t i = 0; i < manifest->n_services; i++)
 		has_clients |= strv_contains(manifest->services[i].depends_on, service->name);
@@ -114,7 +105,7 @@ void rehearsal_drop_migrations(struct manifest *manifest, char *const *finished)
 		codec_destroy(&pre_deploy_schema, steal(service->pre_deploy));
 		if (strv_contains(finished, service->name))
 			service->replicas = 0;
-		else if (!rehearsal_is_database(manifest, service))
+		else if (!service_is_sole_writer(manifest, service))
 			renew(service, "old-code");
 	}
 }
@@ -172,19 +163,6 @@ bool rehearsal_blames_code(const struct deploy *record)
 	for (size_t i = 0; i < record->n_effects; i++)
 		has_run |= record->effects[i].kind == EFFECT_PRE_DEPLOY;
 	return has_run;
-}
-
-char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code)
-{
-	/* A release may add a login. */
-	const bool is_meant = !is_same_code && (status == 401 || status == 403);
-
-	if (before && !status)
-		return xstrdup("it no longer answers GET /");
-	if (!is_meant && before && before < 400 && status >= 400)
-		return xasprintf("it answers GET / with status %lld instead of %lld",
-				 (long long)status, (long long)before);
-	return NULL;
 }
 
 const struct rehearsal_migration *rehearsal_longest_migration(const struct rehearsal *report)

@@ -276,28 +276,28 @@ static void find_finished(struct rehearsing *r, const struct head *head)
 }
 
 /* Returns why the service fails, or NULL. The caller owns the result. */
-static char *test_service(struct rehearsing *r, const struct stage *stage,
-			  const struct page_test *test)
+static char *test_service(struct rehearsing *r, const struct stage *stage, struct page_test test)
 {
-	const char *name = test->service->name;
+	const char *name = test.service->name;
 	const struct slot_state state =
-		workload_state(&r->view.workload, test->slot->machine, test->slot->instance);
-	const bool is_baseline = stage->result == &r->report->baseline;
+		workload_state(&r->view.workload, test.slot->machine, test.slot->instance);
+	const struct head_service *committed = head_service(r->head, name);
+	const json_t *baseline = json_object_get(r->statuses, name);
 	int64_t status = 0;
 	char *fault = NULL;
 
 	if (state.last && state.last->recent_exits && !state.ready)
 		return xasprintf("it is %s: %s", state.label, state.reason ?: "it has exited");
-	if (!service_page_port(test->service))
+	if (!service_page_port(test.service))
 		return NULL;
-	fault = page_test(r->ctl, test, &status);
-	if (is_baseline)
+	test.before = committed && committed->page_status ? committed->page_status : PAGE_UNKNOWN;
+	if (baseline)
+		test.before = json_integer_value(baseline);
+	test.is_same_code = baseline && stage == &r->old;
+	fault = page_test(r->ctl, &test, &status);
+	if (stage->result == &r->report->baseline)
 		json_object_set_new(r->statuses, name, json_integer(status));
-	else if (!fault)
-		fault = rehearsal_page_change(
-			json_integer_value(json_object_get(r->statuses, name)), status,
-			stage == &r->old);
-	if (!fault && status)
+	if (!fault && page_works(status))
 		strv_push(&stage->result->pages, xstrdup(name));
 	return fault;
 }
@@ -324,10 +324,11 @@ static void test_services(struct rehearsing *r, const struct stage *stage)
 
 	for (size_t i = 0; !result->reason && i < stage->original->n_services; i++) {
 		const struct service *spec = &stage->original->services[i];
-		const struct page_test test = { r->report->ns, spec,
-						rehearsal_running_slot(&code, spec->name),
-						until_usec };
-		_cleanup_free_ char *fault = test.slot ? test_service(r, stage, &test) : NULL;
+		const struct page_test test = { .ns = r->report->ns,
+						.service = spec,
+						.slot = rehearsal_running_slot(&code, spec->name),
+						.until_usec = until_usec };
+		_cleanup_free_ char *fault = test.slot ? test_service(r, stage, test) : NULL;
 
 		if (fault)
 			result->reason = xasprintf("service %s: %s", spec->name, fault);
@@ -513,17 +514,12 @@ static int remove_branch(const struct rehearsing *r)
 	return 0;
 }
 
-/* The results of the branch's deploys are progress, and none of the command's results. */
-static int run_as_progress(struct rehearsing *r)
+static int run_as_steps(struct rehearsing *r)
 {
 	struct ployzctl *ctl = r->ctl;
-	const bool json = ctl->options.json;
-	FILE *results = stdout;
 	int code = 0;
 
-	ctl->options.json = false;
-	ctl->in_steps = true;
-	stdout = stderr;
+	ctl->in_steps = ctl->hides_results = true;
 	code = prepare(r);
 	if (!code)
 		run_stages(r);
@@ -532,9 +528,7 @@ static int run_as_progress(struct rehearsing *r)
 			      "note: the rehearsal has not changed %s; the cluster removes its "
 			      "copy in a few minutes",
 			      r->report->source);
-	stdout = results;
-	ctl->in_steps = false;
-	ctl->options.json = json;
+	ctl->in_steps = ctl->hides_results = false;
 	return code;
 }
 
@@ -548,7 +542,7 @@ int rehearsal_run(struct ployzctl *ctl, struct rehearsal_order *order)
 	r.statuses = json_object();
 	r.report->source = xstrdup(order->plan->ns);
 	r.report->ns = rehearsal_name(order->plan->ns);
-	incomplete = run_as_progress(&r);
+	incomplete = run_as_steps(&r);
 	if (ctl->signalled || ctl->ended)
 		return incomplete ?: EXIT_INTERRUPTED;
 	if (!incomplete) {

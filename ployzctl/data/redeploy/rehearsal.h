@@ -73,7 +73,6 @@ const struct inventory_item *rehearsal_choose_standbys(const struct inventory *i
 
 #define REHEARSAL_VARIABLE "PLOYZ_REHEARSAL"
 
-bool rehearsal_is_database(const struct manifest *manifest, const struct service *service);
 /* Returns the manifest whose tests the old code gets. */
 const struct manifest *rehearsal_old_tests(const struct manifest *old, const struct manifest *new);
 /* Leaves no snapshots, no time to finish a task, and one replica of each service with a page, which
@@ -92,9 +91,6 @@ void rehearsal_add_migrations(struct rehearsal *report, const struct deploy *rec
 			      char *const *finished);
 /* Whether a deploy that has not committed shows a fault of its code. `record` may be NULL. */
 bool rehearsal_blames_code(const struct deploy *record);
-/* Compares the status of a page with that before the release; 0 is no answer. Returns the fault,
- * which the caller owns, or NULL. */
-char *rehearsal_page_change(int64_t before, int64_t status, bool is_same_code);
 /* The runs of one repeated check, in µs. */
 struct check_times {
 	uint64_t usual;	  /* at first that of the run before the deploy */

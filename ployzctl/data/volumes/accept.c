@@ -142,8 +142,8 @@ static int renew_standbys(const struct acceptance *acceptance)
 			terminal_line(
 				stderr,
 				"the older data is accepted, but has no standby yet; run `ployzctl "
-				"volume standby %s --on %s`",
-				acceptance->ns, machine);
+				"volume standby %s`",
+				acceptance->ns);
 	}
 	return code;
 }

@@ -78,7 +78,12 @@ void renewal_run(struct ployzctl *ctl, const char *ns, char *const *restored)
 		if (!volumes)
 			continue;
 		if (!machine->listed)
-			warn(ns, volumes, machine->id, "the machine does not answer");
+			terminal_line(
+				stderr,
+				"warning: machine %s does not answer, so its standbys keep the "
+				"data from before the restore; run `ployzctl volume standby %s` "
+				"for a standby on a machine that answers",
+				machine->id, ns);
 		else if (ctl->ended || ctl->signalled)
 			warn(ns, volumes, machine->id, "the command was interrupted");
 		else if (!refresh(ctl, ns, volumes, machine->id))

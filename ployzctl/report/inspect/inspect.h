@@ -28,21 +28,13 @@ void status_print(const struct status *status, const struct problem_list *proble
  */
 json_t *status_json(const struct status *status, const struct problem_list *problems);
 
-/* --- status-digest.c */
-
-struct digest;
-/* The first is for `status`, and the second for `doctor`. */
-void status_list_digest(const struct status *status, const struct digest *digest);
-void status_print_digest(const struct status *status, const struct problem_list *problems,
-			 const struct problem_list *notes);
-
 /* --- status-problems.c */
 
-/* Prints the section PROBLEMS; with `all`, every folded problem and its own step. */
-void status_list_problems(const struct problem_list *problems, bool all);
+/* Prints the section PROBLEMS. */
+void status_list_problems(const struct status *status, const struct problem_groups *groups);
 /* Prints all notes or only the first, and returns the number of lines. */
 size_t status_list_notes(const struct problem_list *notes, bool all);
-/* Prints only the problems and the notes, for `doctor`. */
+/* Prints only the problems, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
 /* Adds the problems of the routes' hosts, and prints the notes too. */
 void status_print_doctor(const struct status *status, struct problem_list *problems);

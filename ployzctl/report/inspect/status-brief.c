@@ -1,6 +1,4 @@
 /* Prints the short report of `ployzctl status`, which fits one screen for a healthy cluster. */
-#include "ployzctl/client/diagnosis/digest.h"
-#include "ployzctl/core/screen.h"
 #include "ployzctl/report/inspect/inspect.h"
 
 #define ROWS_MAX ((size_t)14) /* rows of both tables on a screen of 24 lines */
@@ -225,7 +223,7 @@ static void print_verdict(const struct brief *brief, size_t n_problems, size_t n
 void status_print_brief(const struct status *status, const struct problem_list *problems)
 {
 	_cleanup_(brief_clear) struct brief brief = { .status = status };
-	_cleanup_(digest_clear) struct digest digest = { 0 };
+	_cleanup_(groups_clear) struct problem_groups groups = groups_make(problems, NULL);
 	_cleanup_(strv_freep) char **ids = snapshot_machines(status->snapshot);
 	_cleanup_free_ char *store = status_store_summary(status);
 	_cleanup_free_ char *offsite = status_offsite_summary(status);
@@ -236,13 +234,9 @@ void status_print_brief(const struct status *status, const struct problem_list *
 	for (size_t i = 0; i < count; i++)
 		add_machine(&brief, ids[i],
 			    count > ROWS_MAX / 2 && count + brief.n_namespaces > ROWS_MAX);
-	if (screen_is_brief(status->ctl))
-		digest_of_list(status, problems, &digest);
-	print_verdict(&brief, digest.n_items ?: groups_count(problems), count);
-	if (digest.n_items)
-		status_list_digest(status, &digest);
-	else if (problems->n_problems)
-		status_list_problems(problems, false);
+	print_verdict(&brief, groups.count, count);
+	if (groups.count)
+		status_list_problems(status, &groups);
 	print_machines(&brief);
 	if (brief.n_namespaces)
 		print_namespaces(&brief);

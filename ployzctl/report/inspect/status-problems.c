@@ -1,66 +1,104 @@
-/* Prints the problems for `status` and `doctor`: the effect, then the cause, then one step. */
+/* Prints the groups of problems for `status` and `doctor`: the effect, the cause, and one step. */
 #include "ployzctl/client/deploy/spares.h"
 #include "ployzctl/core/screen.h"
 #include "ployzctl/report/inspect/inspect.h"
 
-/* The most folded problems that are listed for one cause. */
-#define STATUS_FOLDED 3
-#define DOCTOR_FOLDED 10
+#define EFFECTS_MAX 10 /* that a pipe gets for one cause, without -v */
 
-/* Prints the rest of the group, each line after `label`. Other users of one disk say nothing new.
- */
-static void print_folded(const struct problem_group *group, const char *label, size_t limit)
+static void print_next(int indent, const char *next)
 {
-	size_t count = 0;
+	_cleanup_free_ char *label = xasprintf("%*s  next   ", indent, "");
 
-	for (const struct problem *problem = group->first + 1; problem < group->end; problem++)
-		if (problem != group->cause && !problem->device && count++ < limit)
-			terminal_line(stdout, "%s%s", label, problem->what);
-	if (count > limit)
-		terminal_line(stdout, "%s%zu more, which `ployzctl status -v` lists", label,
-			      count - limit);
+	if (fit_is_screen(stdout))
+		screen_print_steps(stdout, label, next);
+	else if (next)
+		terminal_line(stdout, "%s%s", label, next);
 }
 
-static void list_group(const struct problem_group *group, bool all)
+static void print_folded(const struct status *status, const struct problem_group *group,
+			 const char *prefix)
 {
-	_cleanup_free_ char *cause = problem_text(group->cause);
+	const int indent = (int)strspn(prefix, " ");
+	_cleanup_free_ char *age = age_of(group->root->since, status->now_usec);
+	_cleanup_free_ char *since = age ? xasprintf(" (for %s)", age) : NULL;
 
-	if (group->first == group->cause) {
-		terminal_line(stdout, "  %s", cause);
-	} else {
-		terminal_line(stdout, "  %s", group->first->what);
-		terminal_line(stdout, "    %s: %s", groups_cause_label(group->first->kind), cause);
-	}
-	if (!all) {
-		print_folded(group, "    also: ", STATUS_FOLDED);
-		return;
-	}
-	for (const struct problem *problem = group->first + 1; problem < group->end; problem++) {
-		_cleanup_free_ char *text = problem_text(problem);
-
-		if (problem != group->cause)
-			terminal_line(stdout, "    also: %s",
-				      streq(problem->next, group->cause->next) ? problem->what
-									       : text);
-	}
+	terminal_line(stdout, "%s%s%s", prefix, group->heading, since ?: "");
+	if (group->cause && group->harm != HARM_BRANCH)
+		terminal_line(stdout, "%*s  %s  %s", indent, "", group_cause_label(group),
+			      group->cause->what);
+	print_next(indent, group->next);
+	for (size_t i = 0; i < group->count; i++)
+		if (group->members[i].fold == MEMBER_LISTED)
+			terminal_line(stdout, "%*s  also   %s", indent, "",
+				      group->members[i].problem->what);
+	if (group->n_counted)
+		terminal_line(stdout, "%*s  also   %zu more, which -v lists", indent, "",
+			      group->n_counted);
 }
 
-void status_list_problems(const struct problem_list *problems, bool all)
+/* Prints the members below the first one and its cause, each after `label`. A member with a step of
+ * its own has it on its line; a mere effect only with -v. */
+static void print_others(const struct problem_group *group, const char *label, bool verbose)
+{
+	size_t listed = 0, left = 0;
+
+	for (size_t i = 1; i < group->count; i++) {
+		const struct group_member *member = &group->members[i];
+		const struct problem *problem = member->problem;
+		const bool has_step =
+			(verbose || member->root == problem) && !streq(problem->next, group->next);
+		_cleanup_free_ char *text =
+			next_append(problem->what, has_step ? problem->next : NULL);
+
+		if (problem == group->cause)
+			continue;
+		/* The other users of one disk say nothing new. */
+		if (verbose || member->is_named || (!problem->device && listed++ < EFFECTS_MAX))
+			terminal_line(stdout, "%s%s", label, text);
+		else
+			left += !problem->device;
+	}
+	if (left)
+		terminal_line(stdout, "%s%zu more, which -v lists", label, left);
+}
+
+static void print_unfolded(const struct status *status, const struct problem_group *group,
+			   const char *prefix)
+{
+	_cleanup_free_ char *age = age_of(group->root->since, status->now_usec);
+
+	terminal_line(stdout, "%s%s", prefix, group->first->what);
+	if (group->cause)
+		terminal_line(stdout, "  %s  %s", group_cause_label(group), group->cause->what);
+	if (age)
+		terminal_line(stdout, "  since  %s (%s)", group->root->since, age);
+	print_next(0, group->next);
+	print_others(group, "  also   ", status->ctl->options.verbose);
+}
+
+/* --- status */
+
+static void list_unfolded(const struct problem_group *group, bool verbose)
+{
+	_cleanup_free_ char *text = next_append((group->cause ?: group->first)->what, group->next);
+
+	terminal_line(stdout, "  %s", group->cause ? group->first->what : text);
+	if (group->cause)
+		terminal_line(stdout, "    %s: %s", group_cause_label(group), text);
+	print_others(group, "    also: ", verbose);
+}
+
+void status_list_problems(const struct status *status, const struct problem_groups *groups)
 {
 	terminal_newline(stdout);
 	terminal_line(stdout, "PROBLEMS");
-	if (!problems->n_problems)
+	if (!groups->count)
 		terminal_line(stdout, "  none");
-	for (struct problem_group group = { 0 }; groups_next(problems, &group);)
-		list_group(&group, all);
-}
-
-static void print_next(const char *next)
-{
-	if (fit_is_screen(stdout))
-		screen_print_steps(stdout, "  next   ", next);
-	else
-		terminal_line(stdout, "  next   %s", next);
+	for (size_t i = 0; i < groups->count; i++)
+		if (screen_is_brief(status->ctl))
+			print_folded(status, &groups->items[i], "  ");
+		else
+			list_unfolded(&groups->items[i], status->ctl->options.verbose);
 }
 
 size_t status_list_notes(const struct problem_list *notes, bool all)
@@ -69,7 +107,7 @@ size_t status_list_notes(const struct problem_list *notes, bool all)
 
 	for (size_t i = 0; i < shown; i++) {
 		terminal_line(stdout, "note: %s", notes->problems[i].what);
-		print_next(notes->problems[i].next);
+		print_next(0, notes->problems[i].next);
 	}
 	if (shown < count)
 		terminal_line(stdout, "  also   %zu more, which `ployzctl status -v` lists",
@@ -77,69 +115,109 @@ size_t status_list_notes(const struct problem_list *notes, bool all)
 	return 2 * shown + (shown < count);
 }
 
-static void print_group(const struct status *status, const struct problem_group *group)
-{
-	const struct problem *cause = group->cause;
-	_cleanup_free_ char *age = age_of(cause->since, status->now_usec);
+/* --- doctor */
 
-	terminal_line(stdout, "%s", group->first->what);
-	if (group->first != cause)
-		terminal_line(stdout, "  %s  %s", groups_cause_label(group->first->kind),
-			      cause->what);
-	if (age)
-		terminal_line(stdout, "  since  %s (%s)", cause->since, age);
-	if (cause->next)
-		print_next(cause->next);
-	print_folded(group, "  also   ", status->ctl->options.verbose ? SIZE_MAX : DOCTOR_FOLDED);
+static bool has_branch(const struct problem_list *problems, const char *branch)
+{
+	for (size_t i = 0; branch && i < problems->n_problems; i++)
+		if (streq(problems->problems[i].branch, branch))
+			return true;
+	return false;
 }
 
-/* A note is advice, and does not change the exit code. Returns false if the session has ended. */
-static bool find_notes(const struct status *status, struct problem_list *notes)
+/* With `problems`, the list has their notes. The folded problems of a branch stand for its notes.
+ */
+static void print_list(const struct status *status, const struct problem_list *list,
+		       const struct problem_list *problems)
 {
-	status_notes(status, notes);
-	return status->lacks_key || status->leaderless ||
-	       spares_note(&status->workload, notes) >= 0;
-}
+	_cleanup_(groups_clear) struct problem_groups groups = groups_make(list, NULL);
+	const char *prefix = problems ? "note: " : "";
+	const bool json = status->ctl->options.json;
 
-static void print_notes(const struct status *status, const struct problem_list *notes)
-{
-	if (!status->ctl->options.json) {
-		status_list_notes(notes, true);
-		return;
-	}
-	for (size_t i = 0; i < notes->n_problems; i++) {
-		json_t *json = codec_encode(&problem_schema, &notes->problems[i]);
+	for (size_t i = 0; json && i < list->n_problems; i++) {
+		json_t *row = codec_encode(&problem_schema, &list->problems[i]);
 
-		json_object_set_new(json, "note", json_true());
-		session_json_value(json);
+		if (problems)
+			json_object_set_new(row, "note", json_true());
+		session_json_value(row);
 	}
+	for (const struct problem_group *at = groups.items;
+	     !json && at < groups.items + groups.count; at++)
+		if (!screen_is_brief(status->ctl))
+			print_unfolded(status, at, prefix);
+		else if (!problems || !has_branch(problems, at->first->branch))
+			print_folded(status, at, prefix);
 }
 
 void status_print_problems(const struct status *status, const struct problem_list *problems)
 {
-	bool json = status->ctl->options.json;
-
-	if (!problems->n_problems && status->n_observed && !json)
+	if (!problems->n_problems && status->n_observed && !status->ctl->options.json)
 		terminal_line(stdout, "no problems: %zu daemons answer", status->n_observed);
-	for (size_t i = 0; json && i < problems->n_problems; i++)
-		session_json(&problem_schema, &problems->problems[i]);
-	for (struct problem_group group = { 0 }; !json && groups_next(problems, &group);)
-		print_group(status, &group);
+	print_list(status, problems, NULL);
 }
 
+static bool has_site_problem(const struct problem_list *problems, const char *ns)
+{
+	for (size_t i = 0; i < problems->n_problems; i++) {
+		_cleanup_free_ char *own = problem_part(&problems->problems[i], "NAMESPACE");
+
+		if (problem_is_site(&problems->problems[i]) && streq(own, ns))
+			return true;
+	}
+	return false;
+}
+
+static void add_down(const struct status *status, const struct head *head, char ***services)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct tally tally =
+			readiness_service(&status->workload, head, &head->services[i], NULL);
+
+		if (tally.wanted && !tally.ready)
+			strv_push(services, xasprintf("%s/%s", head->ns, head->services[i].name));
+	}
+}
+
+/* Leaves out the branches, and everything while the store does not answer. */
+static void print_result(const struct status *status, const struct problem_list *problems)
+{
+	_cleanup_(strv_freep) char **ready = NULL, **down = NULL;
+	_cleanup_free_ char *namespaces = NULL, *services = NULL;
+
+	for (size_t i = 0; !status->snapshot->mirror && i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+		const struct tally tally = readiness_namespace(&status->workload, head, NULL);
+
+		if (head->lineage)
+			continue;
+		if (tally.wanted && tally.ready >= tally.wanted &&
+		    !has_site_problem(problems, head->ns))
+			strv_push(&ready, xstrdup(head->ns));
+		add_down(status, head, &down);
+	}
+	namespaces = screen_phrase("namespace", "namespaces", ready);
+	services = screen_phrase("service", "services", down);
+	if (ready)
+		terminal_line(stdout, "ready: all replicas of %s", namespaces);
+	if (down)
+		terminal_line(stdout, "without a ready replica: %s", services);
+}
+
+/* A note is advice, and does not change the exit code. */
 void status_print_doctor(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
+	const struct ployzctl *ctl = status->ctl;
 
 	status_check_hosts(status, problems, &notes);
-	if (screen_is_brief(status->ctl)) {
-		find_notes(status, &notes);
-		status_print_digest(status, problems, &notes);
-		if (!problems->n_problems)
-			status_print_problems(status, problems);
-		return;
-	}
+	groups_order(problems);
 	status_print_problems(status, problems);
-	if (find_notes(status, &notes))
-		print_notes(status, &notes);
+	status_notes(status, &notes);
+	if (!status->lacks_key && !status->leaderless && spares_note(&status->workload, &notes) < 0)
+		return;
+	status_conclude(status, &notes);
+	print_list(status, &notes, problems);
+	if (problems->n_problems && !ctl->options.json &&
+	    (screen_is_brief(ctl) || ctl->options.verbose))
+		print_result(status, problems);
 }

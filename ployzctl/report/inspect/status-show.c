@@ -272,11 +272,13 @@ static void print_observation(const struct status *status)
 
 void status_print(const struct status *status, const struct problem_list *problems)
 {
+	_cleanup_(groups_clear) struct problem_groups groups = groups_make(problems, NULL);
+
 	print_intent(status);
 	print_store(status);
 	print_deploys(status);
 	print_observation(status);
-	status_list_problems(problems, true);
+	status_list_problems(status, &groups);
 }
 
 /* --- JSON */
@@ -371,28 +373,23 @@ static void add_schedules(const struct status *status, json_t *json)
 static void add_notes(const struct status *status, json_t *json)
 {
 	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
-	_cleanup_json_ json_t *list = json_array();
 
 	status_site_notes(status, &notes);
-	for (size_t i = 0; i < notes.n_problems; i++)
-		json_array_append_new(list, codec_encode(&problem_schema, &notes.problems[i]));
 	if (notes.n_problems)
-		json_object_set(json, "notes", list);
+		json_object_set_new(json, "notes", problem_list_json(&notes));
 }
 
 json_t *status_json(const struct status *status, const struct problem_list *problems)
 {
 	json_t *intent = intent_json(status->snapshot);
-	json_t *deploys = json_array(), *list = json_array(), *json;
+	json_t *deploys = json_array(), *json;
 
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		json_array_append_new(deploys,
 				      codec_encode(&deploy_schema, status->records->items[i]));
-	for (size_t i = 0; i < problems->n_problems; i++)
-		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
-	json = json_pack("{s:o, s:o, s:o, s:o, s:o}", "problems", list, "intent", intent, "deploys",
-			 deploys, "observation", observation_json(status), "routes",
-			 routes_json(status));
+	json = json_pack("{s:o, s:o, s:o, s:o, s:o}", "problems", problem_list_json(problems),
+			 "intent", intent, "deploys", deploys, "observation",
+			 observation_json(status), "routes", routes_json(status));
 	if (status->usage)
 		json_object_set_new(json, "store",
 				    codec_encode(&store_usage_schema, status->usage));

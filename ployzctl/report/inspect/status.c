@@ -8,7 +8,7 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_status = { rows, 0, NULL };
 static const struct config_row doctor_rows[] = {
-	OPTION_VERBOSE("list each problem by itself, and all that have the same cause"),
+	OPTION_VERBOSE("list every problem of each group, with its own step"),
 	CONFIG_END,
 };
 const struct verb_options options_doctor = { doctor_rows, 0, NULL };

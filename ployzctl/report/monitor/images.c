@@ -1,4 +1,5 @@
 /* `ployzctl image ls` and `prune`: list the images of all machines, and delete the unused ones. */
+#include "lib/base/version.h"
 #include "lib/model/rules/image-needs.h"
 #include "ployzctl/report/monitor/monitor.h"
 
@@ -46,7 +47,7 @@ static void stock_clear(struct stock *stock)
 
 static enum image_state state_of(const struct stock *stock, const struct item *item)
 {
-	return needs_state(&stock->needs, item->machine, item->image);
+	return needs_state(&stock->needs, item->image);
 }
 
 /* Untagged foreign images that are in use are left out; most are the steps of a build. */
@@ -68,13 +69,19 @@ static int stock_read(struct stock *stock, bool only_unused)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(strv_freep) char **machines = NULL;
+	const struct machine_facts *facts = NULL;
 	bool answered = false;
 	int code;
 
 	if (snapshot_read(stock->ctl, &snapshot, &failure) < 0)
 		return await_report(stock->ctl, &failure);
-	stock->needs.machines = snapshot_machines(snapshot);
-	if (await_machines(stock->ctl, SUBJECT_IMAGE_LIST, stock->needs.machines, NULL, LIST_USEC,
+	facts = snapshot_machine_facts(snapshot, stock->ctl->local);
+	if (facts && version_is_older(facts->version) &&
+	    novelty_check_members(stock->ctl, "ask placerd which images are needed", &failure) < 0)
+		return await_report(stock->ctl, &failure);
+	machines = snapshot_machines(snapshot);
+	if (await_machines(stock->ctl, SUBJECT_IMAGE_LIST, machines, NULL, LIST_USEC,
 			   &stock->answers) < 0)
 		return await_report(stock->ctl, NULL);
 	code = needs_update(stock->ctl, &stock->needs);

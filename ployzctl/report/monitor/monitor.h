@@ -66,21 +66,18 @@ int verb_metrics(struct ployzctl *ctl, const struct command *command);
 /* --- needs.c: the images that revisions need */
 
 struct needs {
-	int64_t keep;		 /* number of revisions of each namespace */
-	uint64_t sequence;	 /* of the last head that was read */
-	struct map namespaces;	 /* name → its revisions */
-	struct map committed;	 /* the set of ID and MACHINE/ID of all retained heads */
-	struct pairs images;	 /* image id or name → NS@REVISION that needs it; newest first */
-	struct answers listings; /* of all machines' copies, if a namespace is empty */
-	char **machines;	 /* all members */
+	int64_t keep;		    /* number of revisions of each namespace */
+	uint64_t sequence;	    /* of the last head that was read */
+	struct map committed;	    /* the set of the image ids in all retained heads */
+	struct image_needs *answer; /* of placerd */
 };
 enum image_state { IMAGE_NEEDED, IMAGE_FOREIGN, IMAGE_USED, IMAGE_NEW, IMAGE_UNUSED };
-/* Reads what has changed in the store. Returns 0, or an exit code after printing an error. */
+/* Asks placerd, unless no namespace has changed since. Returns 0, or an exit code after printing an
+ * error. */
 int needs_update(struct ployzctl *ctl, struct needs *needs);
 /* Returns each NS@REVISION that needs the image. The caller owns the list. */
 char **needs_revisions(const struct needs *needs, const struct stored_image *image);
-enum image_state needs_state(const struct needs *needs, const char *machine,
-			     const struct stored_image *image);
+enum image_state needs_state(const struct needs *needs, const struct stored_image *image);
 void needs_clear(struct needs *needs);
 
 /* --- images.c */

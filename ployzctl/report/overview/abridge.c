@@ -124,6 +124,32 @@ static void admit(struct cut *cut, enum overview_part part, size_t index)
 	cut->order[cut->n_order++] = part;
 }
 
+static int compare_positions(const void *a, const void *b)
+{
+	const struct overview_problem *x = a, *y = b;
+
+	return (x->position > y->position) - (x->position < y->position);
+}
+
+/* The kinds take turns, so that many problems of one kind cannot displace another kind. */
+static int compare_turns(const void *a, const void *b)
+{
+	const struct overview_problem *x = a, *y = b;
+
+	if (x->is_folded != y->is_folded)
+		return x->is_folded ? 1 : -1;
+	if (x->turn != y->turn)
+		return x->turn < y->turn ? -1 : 1;
+	return compare_positions(a, b);
+}
+
+static void sort_problems(struct overview *overview, int (*compare)(const void *, const void *))
+{
+	if (overview->problems)
+		qsort(overview->problems, overview->counts[PART_PROBLEMS],
+		      sizeof(*overview->problems), compare);
+}
+
 /* The parts take turns until each has its `goal`, so that a long one cannot displace the others. */
 static void admit_in_turns(struct cut *cut, size_t *admitted, const size_t *goal)
 {
@@ -190,6 +216,7 @@ void overview_abridge(struct overview *overview, enum overview_format format)
 
 	memcpy(cut.totals, overview->counts, sizeof(cut.totals));
 	shorten(&overview_schema, overview, NULL);
+	sort_problems(overview, compare_turns);
 	make_order(&cut);
 	excessive = cut.n_order + 1;
 	for (size_t count = cut.n_order; fitting + 1 < excessive; count = (fitting + excessive) / 2)
@@ -201,4 +228,5 @@ void overview_abridge(struct overview *overview, enum overview_format format)
 	for (enum overview_part part = 0; part < PART_COUNT; part++)
 		for (size_t i = overview->counts[part]; i < cut.totals[part]; i++)
 			codec_clear(overview_item_schema(part), overview_item(overview, part, i));
+	sort_problems(overview, compare_positions);
 }

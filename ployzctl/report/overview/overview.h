@@ -18,6 +18,7 @@
 
 struct overview_totals {
 	int64_t problems, effects;
+	int64_t groups; /* of the problems; not encoded */
 	int64_t machines, observed_machines;
 	int64_t namespaces, status_failed;
 	int64_t replicas, observed_ready, observed_unknown;
@@ -30,10 +31,13 @@ struct overview_problem {
 	char *kind, *object, *what, *since, *next;
 	int64_t alike;
 	struct problem_cause *cause;
-	/* For the text; not encoded. */
-	const char *label; /* of the cause of the preceding problem, or NULL */
-	int64_t folded;	   /* the number of its effects with `is_folded` */
-	bool is_folded;
+	/* The others are not encoded. */
+	size_t position;   /* in the order of the groups */
+	int64_t turn;	   /* those with the lowest number are left out last */
+	const char *label; /* NULL: it begins a group */
+	int64_t folded;	   /* the number of the problems with `is_folded` in that group */
+	bool has_step;	   /* the text shows `next` */
+	bool is_folded;	   /* the text only counts it */
 };
 enum overview_lease { LEASE_SEEN_UNKNOWN, LEASE_SEEN_FREE, LEASE_SEEN_HELD, LEASE_SEEN_EXPIRED };
 extern const char *const overview_lease_names[];
@@ -145,7 +149,8 @@ struct overview {
 	struct overview_schedule *schedules;
 	struct overview_change *changes;
 	size_t counts[PART_COUNT];
-	/* Each list begins with this many items that need attention; not encoded. */
+	/* This many items of a list need attention; not encoded. Other than problems, they are at
+	 * its start. */
 	size_t urgent[PART_COUNT];
 	struct overview_omission *left_out;
 	size_t n_left_out;

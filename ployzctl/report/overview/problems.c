@@ -1,114 +1,58 @@
-/* Selects and orders the problems of an overview, and lists what is stale or unknown (pure). */
+/* Selects the problems of an overview, and lists what is stale or unknown (pure). */
 #include "ployzctl/core/quotes.h"
 #include "ployzctl/report/overview/overview.h"
-
-/* --- the namespace of a problem */
-
-static const char *instance_namespace(const struct snapshot *snapshot, const char *instance)
-{
-	for (size_t i = 0; i < snapshot->n_heads; i++)
-		if (head_instance(snapshot->heads[i].head, instance, NULL))
-			return snapshot->heads[i].head->ns;
-	return NULL;
-}
 
 /* Whether the problem's object belongs to another namespace. The problems of machines, of the store
  * and of unknown kinds may affect every namespace. */
 static bool is_elsewhere(const struct status *status, const struct problem *problem, const char *ns)
 {
-	_cleanup_free_ char *named = problem_part(problem, "NAMESPACE");
-	_cleanup_free_ char *schedule = problem_part(problem, "SCHEDULE");
-	_cleanup_free_ char *instance = problem_part(problem, "INSTANCE");
+	_cleanup_free_ char *named = status_namespace_of(status->snapshot, problem);
 
-	/* The name of a job is NAMESPACE/SERVICE. */
-	if (!named && schedule && strchr(schedule, '/'))
-		named = xstrndup(schedule, strcspn(schedule, "/"));
-	if (!named && instance)
-		named = xstrdup(instance_namespace(status->snapshot, instance));
 	return named && !streq(named, ns);
 }
 
-/* --- the order */
-
-/* The groups that begin with one kind of problem. */
-struct kind {
-	struct problem_group *groups;
-	size_t count;
-};
-
-static void kind_free(void *value)
+/* Returns how many earlier problems have this kind. `firsts` has the position of each kind's first
+ * problem, which counts the others. */
+static int64_t count_alike(struct overview *overview, struct map *firsts, const char *kind)
 {
-	struct kind *kind = value;
+	const size_t *first = map_get(firsts, kind);
 
-	free(kind->groups);
-	free(kind);
+	if (first)
+		return ++overview->problems[*first].alike;
+	map_put(firsts, kind, xmemdup(&overview->counts[PART_PROBLEMS], sizeof(size_t)));
+	return 0;
 }
 
-static void add_to_kind(struct map *kinds, const struct problem_group *group)
+static void add_group(struct overview *overview, const struct problem_group *group,
+		      struct map *firsts)
 {
-	struct kind *kind = map_get(kinds, group->first->kind ?: "");
+	const size_t start = overview->counts[PART_PROBLEMS];
 
-	if (!kind) {
-		kind = xcalloc(1, sizeof(*kind));
-		map_put(kinds, group->first->kind ?: "", kind);
-	}
-	*array_add(kind->groups, kind->count) = *group;
-}
+	for (size_t i = 0; i < group->count; i++) {
+		const struct problem *problem = group->members[i].problem;
+		struct overview_problem item = {
+			.kind = xstrdup(problem->kind),
+			.object = xstrdup(problem->object),
+			.what = quotes_insert(problem->what),
+			.since = xstrdup(problem->since),
+			.next = xstrdup(problem->next),
+			.cause = codec_copy(&problem_cause_schema, problem->cause),
+			.position = start + i,
+			.turn = count_alike(overview, firsts, problem->kind ?: ""),
+			.label = i ? "also" : NULL,
+			.has_step = problem == group->root ||
+				    (!problem->cause && !streq(problem->next, group->next)),
+			.is_folded = !group->members[i].is_named,
+		};
 
-/* `item` has the fields that depend on the group. */
-static void add_problem(struct overview *overview, const struct problem *problem,
-			struct overview_problem item)
-{
-	item.kind = xstrdup(problem->kind);
-	item.object = xstrdup(problem->object);
-	item.what = quotes_insert(problem->what);
-	item.since = xstrdup(problem->since);
-	item.next = xstrdup(problem->next);
-	item.cause = problem->cause ? codec_copy(&problem_cause_schema, problem->cause) : NULL;
-	overview_add(overview, PART_PROBLEMS, &item, !item.is_folded);
-}
-
-static void add_group(struct overview *overview, const struct problem_group *group)
-{
-	struct overview_problem cause = { .folded = group->end - group->first - 1 };
-
-	if (group->first != group->cause) {
-		add_problem(overview, group->first, (struct overview_problem){ 0 });
-		cause.folded--;
-		cause.label = groups_cause_label(group->first->kind);
-	}
-	add_problem(overview, group->cause, cause);
-	for (const struct problem *problem = group->first + 1; problem < group->end; problem++)
-		if (problem != group->cause)
-			add_problem(overview, problem,
-				    (struct overview_problem){ .is_folded = true });
-}
-
-/* The kinds take turns, so that many problems of one kind cannot displace another kind. */
-static void add_in_turns(struct overview *overview, const struct map *kinds)
-{
-	for (size_t turn = 0; overview->counts[PART_PROBLEMS] < (size_t)overview->totals.problems;
-	     turn++)
-		for (struct map_item *i = NULL; (i = map_next(kinds, i));) {
-			const struct kind *kind = i->value;
-
-			if (turn < kind->count)
-				add_group(overview, &kind->groups[turn]);
+		if (problem == group->cause) {
+			item.label = group_cause_label(group);
+			item.turn = overview->problems[start].turn;
 		}
-}
-
-static void count_alike(struct overview *overview)
-{
-	_cleanup_(map_clear_borrowed) struct map firsts = MAP_INIT;
-
-	for (size_t i = 0; i < overview->counts[PART_PROBLEMS]; i++) {
-		struct overview_problem *problem = &overview->problems[i];
-		struct overview_problem *first = map_get(&firsts, problem->kind ?: "");
-
-		if (first)
-			first->alike++;
-		else
-			map_put(&firsts, problem->kind ?: "", problem);
+		overview->totals.effects += problem->cause != NULL;
+		overview_add(overview, PART_PROBLEMS, &item, false);
+		overview->problems[start].folded += item.is_folded;
+		overview->urgent[PART_PROBLEMS] += !item.is_folded;
 	}
 }
 
@@ -152,7 +96,8 @@ void overview_add_problems(struct overview *overview, const struct status *statu
 			   const struct problem_list *problems)
 {
 	_cleanup_(problem_list_clear) struct problem_list here = { NULL, 0 };
-	struct map kinds = MAP_INIT;
+	_cleanup_(groups_clear) struct problem_groups groups = { 0 };
+	struct map firsts = MAP_INIT;
 
 	for (size_t i = 0; i < problems->n_problems; i++)
 		if (overview->ns && is_elsewhere(status, &problems->problems[i], overview->ns))
@@ -160,13 +105,11 @@ void overview_add_problems(struct overview *overview, const struct status *statu
 		else
 			problem_list_extend(&here,
 					    &(struct problem_list){ &problems->problems[i], 1 });
+	groups = groups_make(&here, NULL);
 	overview->totals.problems = (int64_t)here.n_problems;
-	for (struct problem_group group = { 0 }; groups_next(&here, &group);) {
-		overview->totals.effects += group.end - group.first - 1;
-		add_to_kind(&kinds, &group);
-	}
-	add_in_turns(overview, &kinds);
-	count_alike(overview);
-	map_clear(&kinds, kind_free);
+	overview->totals.groups = (int64_t)groups.count;
+	for (size_t i = 0; i < groups.count; i++)
+		add_group(overview, &groups.items[i], &firsts);
+	map_clear(&firsts, free);
 	add_gaps(overview, status);
 }

@@ -90,7 +90,7 @@ static void put_problem(struct page *page, const void *item)
 		put(page, " (1 of %" PRId64 " of this kind)", problem->alike + 1);
 	if (problem->folded)
 		put(page, " (and %" PRId64 " more with this cause)", problem->folded);
-	if (!problem->cause)
+	if (problem->has_step)
 		put_detail(page, "next", problem->next);
 }
 
@@ -299,7 +299,7 @@ static void put_totals(struct page *page)
 	put(page, "%s%s at %s: ", overview->ns ? "namespace " : "cluster", overview->ns ?: "",
 	    overview->at);
 	if (totals->problems)
-		put_count(page, "", totals->problems - totals->effects, "problem");
+		put_count(page, "", totals->groups, "problem");
 	else
 		put(page, "no problems");
 	if (overview->other_problems)

@@ -2,42 +2,39 @@
 #include "lib/model/gateway/tls.h"
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/offsite-gaps.h"
-#include "ployzctl/client/diagnosis/digest.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/report/ui/ui.h"
 
 #define LINKS_MACHINES_MAX 16 /* that are asked which of their links are broken */
 #define LINKS_USEC 1000000ULL
 
-static json_t *list_of(const struct problem_list *problems)
+static json_t *group_json(const struct problem_group *group)
 {
-	json_t *list = json_array();
+	static const char *const harms[] = {
+		[HARM_OUTAGE] = "site",	  [HARM_ERRORS] = "site", [HARM_STORE] = "data",
+		[HARM_ROUTE] = "site",	  [HARM_LOSS] = "data",	  [HARM_RISK] = "data",
+		[HARM_MACHINE] = "other", [HARM_OTHER] = "other", [HARM_BRANCH] = "branch",
+	};
+	_cleanup_(strv_freep) char **steps = fit_clauses(group->next ?: "", SIZE_MAX);
+	const char *cause = group->cause && group->harm != HARM_BRANCH ? group->cause->what : NULL;
+	json_t *others = json_array();
 
-	for (size_t i = 0; i < problems->n_problems; i++)
-		json_array_append_new(list, codec_encode(&problem_schema, &problems->problems[i]));
-	return list;
+	for (size_t i = 0; i < group->count; i++)
+		if (group->members[i].fold != MEMBER_IN_HEADING)
+			json_array_append_new(others, json_utf8(group->members[i].problem->what));
+	return json_pack("{s:s, s:o, s:o, s:s, s:o, s:o, s:o}", "harm", harms[group->harm], "what",
+			 json_utf8(group->heading), "cause", json_utf8(cause), "cause_label",
+			 group_cause_label(group), "steps", json_strv(steps), "others", others,
+			 "root", codec_encode(&problem_schema, group->root));
 }
 
-static json_t *digest_json(const struct status *status, const struct problem_list *problems)
+static json_t *groups_json(const struct problem_list *problems)
 {
-	static const char *const harms[HARM_COUNT] = { "site", "data", "other", "branch" };
-	_cleanup_(digest_clear) struct digest digest = { 0 };
+	_cleanup_(groups_clear) struct problem_groups groups = groups_make(problems, NULL);
 	json_t *list = json_array();
 
-	digest_of_list(status, problems, &digest);
-	for (size_t i = 0; i < digest.n_items; i++) {
-		const struct digest_item *item = &digest.items[i];
-		const struct problem *root = item->first->root->problem;
-		_cleanup_(strv_freep) char **steps = fit_clauses(item->next ?: "", SIZE_MAX);
-
-		json_array_append_new(
-			list, json_pack("{s:s, s:o, s:o, s:s, s:o, s:o, s:o, s:o}", "harm",
-					harms[item->harm], "what", json_utf8(item->what), "cause",
-					json_utf8(item->cause), "cause_label",
-					groups_cause_label(item->first->problem->kind), "steps",
-					json_strv(steps), "also", json_strv(item->also), "folded",
-					json_strv(item->folded), "root",
-					codec_encode(&problem_schema, root)));
-	}
+	for (size_t i = 0; i < groups.count; i++)
+		json_array_append_new(list, group_json(&groups.items[i]));
 	return list;
 }
 
@@ -187,10 +184,10 @@ int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t
 	if (!links)
 		return -EINTR;
 	*ret = json_pack("{s:b, s:o, s:o, s:o, s:o, s:o}", "mirror", status.snapshot->mirror,
-			 "problems", list_of(problems), "machines", machines_of(&status), "links",
-			 links, "schedules", schedules_of(&status), "certificates",
+			 "problems", problem_list_json(problems), "machines", machines_of(&status),
+			 "links", links, "schedules", schedules_of(&status), "certificates",
 			 certificates_of(&status));
-	json_object_set_new(*ret, "digest", digest_json(&status, problems));
+	json_object_set_new(*ret, "groups", groups_json(problems));
 	add_store(&status, *ret);
 	add_local(&status, *ret);
 	return 0;

@@ -169,7 +169,9 @@ site shop
 cp "$lab/m4/run/operator.conf" "$work/server.conf"
 should ctl machine drain m4 --all --yes
 should ctl machine rm m4 --yes
-prints 'could decrypt secrets that are in use: shop/pw, system/ployz-offsite;'
+prints 'could decrypt secrets that are in use'
+prints 'could decrypt shop/pw; store new values'
+prints 'could decrypt system/ployz-offsite; give'
 members='m1 m2 m3'
 opens_nothing server
 set_secret shop/pw first

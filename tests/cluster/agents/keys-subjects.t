@@ -56,6 +56,7 @@ agentd.firewall all {}
 agentd.image.copy - {"image":"a:1","digest":"$ID","from":"$machine"}
 agentd.image.save - {"digest":"$ID"}
 agentd.image.list reader {}
+placerd.image.needs reader {"keep":1}
 agentd.image.remove - {"id":"$ID"}
 agentd.image.load - {"image":"a:1"}
 agentd.usage reader {"namespaces":["shop"]}
@@ -104,6 +105,7 @@ meshd.invite.rm - {"id":"abcdefghijkl"}
 meshd.operator.rm - {"name":"reader"}
 meshd.machine.set - {"machine":"$machine","name":"other"}
 meshd.machine.state - {"machine":"$machine","life_cycle":"draining"}
+meshd.machine.check reader {"machine":"$machine","life_cycle":"draining"}
 meshd.region.set - {"name":"eu","role":"compute"}
 meshd.region.rm - {"name":"eu"}
 meshd.peers all {}

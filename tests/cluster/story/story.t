@@ -132,7 +132,7 @@ like "$(cat "$work/page")" '^badge site fails' '  and says that a site fails'
 # Some of these requests fail between the commit and its arrival at the gateway.
 start "$work/crowd.log" visit 0.01
 crowd_pid=$started
-shown failover 6 failover m3
+shown failover 0 failover m3
 end_pid "$crowd_pid"
 at_most failover 25 "$(rows)"
 like "$text" 'lose all writes.*\[y/N\]' '  it asks for the writes'
@@ -142,6 +142,8 @@ ok '  which is true' get board.example /
 shown doctor-branch 1 doctor
 like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging`' '  it advises ns rm'
 unlike "$text" 'machine rm --force' '  and not the removal of the machine'
+like "$text" 'volumes .* lack a standby.* wait .* for schedule protect-standby, or run `ployzctl volume standby --all`' \
+	'  the volumes without a standby share one line, with the time of their repair'
 unlike "$text" 'answers? with errors' '  the errors of the outage are over'
 ok 'the chat gets the return' within 120 chat_has 'ended: sites .*board.example'
 
@@ -169,8 +171,6 @@ shown doctor 1 doctor
 at_most doctor 15 "$(rows)"
 unlike "$(cat "$work/checks" "$screen")" 'view-stale|view of the store|store-unreachable|store-no-quorum|quorum-unhealthy' \
 	'the change of the store is no problem'
-like "$text" 'volumes .* lack a standby.* wait .* for schedule protect-standby, or run `ployzctl volume standby --all`' \
-	'  five volumes share one line, with the time of their repair'
 like "$text" 'branch staging is down.*ns rm staging --volumes.*ready: all replicas of namespaces board, team' \
 	'  it ends with the branch, and with what works'
 must ctl machine rm "$old" --dismiss

@@ -67,6 +67,20 @@ for ns in shop blog; do
 	succeeds volume standby $ns --on m2
 	append $ns.test lost
 done
+journal_deploy api <<END
+namespace: api
+services:
+  web:
+    image: "$image"
+    pull: never
+    stop_grace: 1s
+    command: [httpd, -f, -p, "8080", -h, /www]
+    files: {/www/cgi-bin/index.cgi: {mode: "0755", text: "#!/bin/sh\\nbusybox printf 'Status: 500 Error\\\\r\\\\n\\\\r\\\\n'\\n"}}
+    ports: {http: {port: 8080}}
+    routes: [{http: {port: http, hosts: [api.test], max_errors: "off"}}]
+    placement: {machines: [m2, m3]}
+    replicas: 2
+END
 release shop 2 'm2, m3'
 release blog 2 'm2, m3' lost
 has_lines shop.test 'schema1 once1 seed1 one lost schema2 once2 seed2'
@@ -77,7 +91,8 @@ case_result 'risk names the migrations that the standby lacks' "$work/out"
 turn_off m3
 exits_with 6 failover m3 --yes
 said 'blog/web: its migration has not succeeded.*blog/web: it answers GET / on port 8080 with status 500'
-! sed -n '/cannot bring everything back/,$p' "$work/out" | grep -q shop || wrong 'shop is not back'
+! sed -n '/cannot bring everything back/,$p' "$work/out" | grep -Eq 'shop|api' || wrong 'shop or api is not back'
+said 'service api/web answers GET / with status 500; that page failed at its deploy too'
 has_lines shop.test 'schema1 once1 seed1 one schema2 once2'
 shows www.shop.test / fine
 has_finished shop/seed m2 || wrong 'the seed does not count as finished'

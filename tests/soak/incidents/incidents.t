@@ -1,5 +1,5 @@
 #!/bin/sh
-# test: soak, 1800 s; needs: clients
+# test: soak, 1800 s; needs: clients browser
 # Causes each incident in one cluster, applies its reference repair, and prints the totals on the last line.
 #
 #   NAMES   only these incidents
@@ -29,6 +29,8 @@ for next in $names; do
 	[ "$total" -eq 0 ] || incident_end
 	: >"$transcript"
 	incident_begin "$next"
+	run env HOME="$work" PLOYZ_DIR="$cluster_dir" NODE_PATH="$BUILD/browser/node_modules" node tests/soak/incidents/reports.mjs
+	exits 0 "$name: all reports have the same problems, order and steps: $(echo "$out" | head -n 1)" || diag "$out$err"
 	[ -z "${SHOW-}" ] || tool describe
 	repair
 	incident_judge && [ -z "${SHOW-}" ] || diag "$(cat "$transcript")"

@@ -18,6 +18,8 @@
 	"{\"name\":\"" name "\",\"stop_grace\":\"" grace "\",\"slots\":[{\"slot\":0,\"instance\":\"shop." name ".0.d1\",\"machine\":\"m1\"}]}"
 #define HEAD_WITH(more) \
 	"{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\",\"services\":[" COMMITTED("web", "10s") "," COMMITTED("worker", "5m") "]" more "}"
+#define HEAD_OF_PAGE(status) \
+	"{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\",\"services\":[{\"name\":\"web\",\"page_status\":" #status "}]}"
 #define OLD_WEB(more) \
 	"{\"id\":\"shop.web.0.d1\",\"namespace\":\"shop\",\"service\":\"web\",\"deploy\":\"d1\",\"state\":\"ready\",\"container\":\"0123456789abcdef\"" more "}"
 #define LISTED(more) "fenced m1 {\"instances\":[" OLD_WEB(more) "]}\n"
@@ -126,6 +128,34 @@ static const struct script_row rows[] = {
 	  "= compare\n"
 	  "tick 11\n" TESTED(",\"host\":\"h\",\"status\":500")
 	  "fails FAILED service web, which uses it, now answers GET / on port 80 with status 500" },
+	{ "the commit records the status of a page that is not known to work",
+	  { .manifest = SHOP(SITE, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  "enter query\n"
+	  "sent \"ports\":{\"items\":[{\"instance\":\"shop.web.0.d2\",\"port\":80,\"host\":\"shop.test\"}]}\n"
+	  "< m1 probe {\"instances\":[{\"sequence\":7,\"instance\":" INSTANCE("shop.web.0.d2", "ready") "}],"
+	  "\"ports\":{\"items\":[{\"instance\":\"shop.web.0.d2\",\"port\":80,\"status\":503}]}}\n"
+	  "enter commit\n"
+	  "sent \"page_status\":503" },
+	{ "one that has worked is not requested, and keeps its status",
+	  { .manifest = SHOP(SITE, ""), .head = HEAD_OF_PAGE(404), .plan = OVERLAP },
+	  "enter query\n"
+	  "unsent shop.test\n"
+	  "> m1 agentd.probe\n"
+	  "enter commit\n"
+	  "sent \"page_status\":404" },
+	{ "a first deploy requests it",
+	  { .manifest = SHOP(SITE, ""), .plan = PLAN_WITH("", ROW("web", "0", "start", "m1", "")) },
+	  "enter query\n"
+	  "sent shop.test" },
+	{ "one that has failed is requested again",
+	  { .manifest = SHOP(SITE, ""), .head = HEAD_OF_PAGE(500), .plan = OVERLAP },
+	  "enter query\n"
+	  "sent shop.test" },
+	{ "but not by a restart, which keeps the code",
+	  { .manifest = SHOP(SITE, ""), .verb = "restart", .head = HEAD_OF_PAGE(500), .plan = OVERLAP },
+	  "enter query\n"
+	  "unsent shop.test\n"
+	  "> m1 agentd.probe" },
 	{ "a rollback continues after its pre_deploy has failed",
 	  { .manifest = SHOP(MIGRATES, ""), .verb = "rollback", .head = HEAD_WITH(""), .plan = OVERLAP },
 	  RUN_FAILS "notes warning: pre_deploy of service web exited with 1\n"

@@ -168,11 +168,16 @@ static void walk_all(const struct words *options, _unused_ const char *const *in
 	int64_t reads = 0;
 
 	scene_parse(&scene, options);
-	need_walk_begin(&walk, &scene.head, &scene.cluster, needs);
+	need_walk_begin(&walk, &scene.head, &scene.cluster, word_number(options, "keep", 0), needs);
 	for (int64_t sequence = 0; (sequence = need_walk_next(&walk)); reads++)
 		take(&scene, &walk, sequence, needs);
 	put_list(result, "current=", needs->current);
 	put_list(result, "earlier=", needs->earlier);
+	for (size_t i = 0; i < needs->n_revisions; i++) {
+		_cleanup_free_ char *label = xasprintf("%s=", needs->revisions[i].revision);
+
+		put_list(result, label, needs->revisions[i].images);
+	}
 	put_number(result, "reads=", reads);
 }
 
@@ -183,6 +188,15 @@ static const struct row walks[] = {
 	{ "the last three revisions", { "dddddd" }, LAST_THREE },
 	{ "also by the names of their images", { "dddddd by-name" }, LAST_THREE },
 	{ "the head has ids too", { "d digest=x" }, "current=x,1 reads=1" },
+	{ "a prune gets them by revision",
+	  { "dddddd keep=2 digest=x" },
+	  "current=x,6 earlier=5 shop@6=x,6 shop@5=5 reads=2" },
+	{ "also those of a snapshot",
+	  { "dddddd keep=1 copies=2" },
+	  "current=6,2 shop@6=6 shop@2=2 reads=2" },
+	{ "and all while a volume's machine is silent",
+	  { "dd keep=1 volume=m1 silent=m1" },
+	  "current=2 earlier=1 shop@2=2 shop@1=1 reads=2" },
 	{ "nothing is committed", { "- open=deploy" }, "reads=0" },
 	{ "a migration does not count", { "ddddmm" }, "current=4 earlier=3,2 reads=5" },
 	{ "nor does a scale", { "ddddss" }, "current=6,5,4 earlier=3,2 reads=5" },

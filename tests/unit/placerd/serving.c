@@ -109,8 +109,9 @@ void bus_scatter_until(_unused_ struct bus *bus, enum subject_id subject, char *
 		       struct bus_scatter **ret)
 {
 	_cleanup_free_ char *names = strv_join(machines, " ");
-	_cleanup_free_ char *images =
-		strv_join(subject == SUBJECT_PROBE ? ((const struct probe_request *)object)->images : nullptr, " ");
+	_cleanup_free_ char *images = strv_join(
+		subject == SUBJECT_PROBE ? ((const struct probe_request *)object)->images : nullptr,
+		" ");
 	struct bus_request *sent = pending_add(
 		xstrdup(subject == SUBJECT_PROBE ? "probes" : "copies"),
 		xasprintf("%s %llu ms [%s]", names, timeout_usec / MS, images), userdata);
@@ -518,7 +519,7 @@ static const struct {
 	  "plan; " M1
 	  "member m2 joining; member m3 removed; member m4 standby; live; details; probed; agentd",
 	  "pending: agentd (m1 2000 ms [web:1]) probes (m4 3000 ms [web:1]); plan of entry 0, "
-	  "commit 0, start web.0 on m1, warning: machine m4 did not answer: reason unknown" },
+	  "commit 0, start web.0 on m1, warning: machine m4 did not answer" },
 	{ "a later entry replaces an earlier one",
 	  "plan; " M1 "region compute; region disabled; live; agentd",
 	  "plan of entry 0, commit 0, refused: cannot place slot 0 of service web: m1: its region "

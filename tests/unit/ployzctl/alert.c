@@ -22,17 +22,6 @@ static bool is_blind(_unused_ const struct problem *problem, const void *userdat
 	return *(const bool *)userdata;
 }
 
-/* The problems `b` and `B` are of a branch, and a schedule will repair `r`. */
-static struct problem_brief *brief_of(const struct problem *problem, _unused_ const void *userdata)
-{
-	const struct problem_brief brief = { .branch = strcasecmp(problem->what, "b") == 0
-							       ? (char *)"b"
-							       : NULL,
-					     .scheduled = streq(problem->what, "r") };
-
-	return codec_copy(&problem_brief_schema, &brief);
-}
-
 /* The memory passes through its text, as it does between two checks. */
 static void decide(struct alert_order *order, const struct problem_list *problems, int second,
 		   bool blind)
@@ -42,8 +31,7 @@ static void decide(struct alert_order *order, const struct problem_list *problem
 	codec_clear(&alert_memory_schema, &order->memory);
 	codec_decode(&alert_memory_schema, json, CODEC_STRICT, &order->memory, NULL);
 	alert_memory_advance(&order->memory, (uint64_t)second * 1000000);
-	alert_decide(order,
-		     &(struct alert_findings){ problems, is_blind, &blind, blind, NOW, brief_of });
+	alert_decide(order, &(struct alert_findings){ problems, is_blind, &blind, blind, NOW });
 }
 
 /* Each letter is a problem, whose text differs in each check. `p` is a long pause. A digit after it
@@ -279,6 +267,8 @@ static void test_causes(void)
 
 /* --- what a chat gets, and when */
 
+/* The problems `b` and `B` are of a branch, and a schedule will repair `r`. `d` is a disk that is
+ * nearly full, and `D` the same one when it is full. */
 static void check_chat(struct alert_order *order, int second, const char *letters)
 {
 	static const struct {
@@ -291,13 +281,22 @@ static void check_chat(struct alert_order *order, int second, const char *letter
 		{ "c", "c", PROBLEM_CLOCK_SKEWED },	   { "r", "a/r", PROBLEM_STANDBY_MISSING },
 		{ "R", "a/r", PROBLEM_STANDBY_MISSING },   { "L", "a/l", PROBLEM_VOLUME_LOST },
 		{ "B", "b/c", PROBLEM_SITE_DOWN },	   { "p", "a", PROBLEM_ROUTES_PAUSED },
+		{ "D", "d", PROBLEM_DISK_FULL },
 	};
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 
-	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (strstr(letters, kinds[i].what))
-			problem_add(&list, kinds[i].kind, OBJECT_OF(kinds[i].object), NEXT_NONE,
-				    "%s", kinds[i].what);
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
+		const char *what = kinds[i].what;
+		struct problem *problem = NULL;
+
+		if (!strstr(letters, what))
+			continue;
+		problem = problem_add(&list, kinds[i].kind, OBJECT_OF(kinds[i].object), NEXT_NONE,
+				      "%s", what);
+		problem->branch = strcasecmp(what, "b") == 0 ? xstrdup("b") : NULL;
+		problem->scheduled = streq(what, "r");
+		problem->severity = streq(what, "D");
+	}
 	decide(order, &list, second, false);
 }
 
@@ -332,10 +331,10 @@ static void test_chat(void)
 		  "20 problem: d\n", "20 40 60 " },
 		{ "a machine or a site is sent at once, with what has waited",
 		  "0:d 20:dc 40:dcm 60:dcms 80:dcms",
-		  "20 problem: d\n60 problem: c\nproblem: m\n80 problem: s\n", "20 40 60 80 " },
+		  "20 problem: d\n60 problem: m\nproblem: c\n80 problem: s\n", "20 40 60 80 " },
 		{ "the end of an outage is sent with its last site, apart from a branch",
 		  "0:stb 20:stb 40:tb 60:b",
-		  "20 problem: s\nproblem: t\nproblem: branch b is down: b\n60 ended: s\nended: "
+		  "20 problem: s\nproblem: t\nproblem: branch b: b\n60 ended: s\nended: "
 		  "t\n",
 		  "20 40 60 " },
 		{ "the errors of a site that is down are left out",
@@ -346,9 +345,13 @@ static void test_chat(void)
 		  "20 problem: d\n40 problem: p\n60 ended: p\n", "20 40 60 " },
 		{ "damage to data is sent at once", "0:d 20:dL 40:dL",
 		  "20 problem: d\n40 problem: L\n", "20 40 " },
+		{ "so is a disk that has become full", "0:d 20:d 40:D",
+		  "20 problem: d\n40 problem: D\n", "20 40 " },
+		{ "but not one that is only nearly full", "0:c 20:cd 40:cd 320:cd",
+		  "20 problem: c\n320 problem: d\n", "20 40 " },
 		{ "one site is not the end of a branch's outage", "0:bB 20:bB 400:B 800:",
-		  "20 problem: branch b is down: b\n  and 1 more\n400 ended: b\n"
-		  "800 ended: branch b is down: B\n",
+		  "20 problem: branch b: b\n  and 1 more\n400 ended: b\n"
+		  "800 ended: branch b: B\n",
 		  "20 400 800 " },
 		{ "what a schedule repairs is not sent", "0:r 20:r 600:r 900:", "", "20 900 " },
 		{ "unless that fails", "0:r 20:r 900:R 1300:", "900 problem: R\n1300 ended: R\n",

@@ -87,7 +87,8 @@ static const struct site {
 	  .db_down = true },
 	{ "one disk with two users", "*disk-full disk-full |",
 	  .reported = FULL("a", "1") "," FULL("b", "1") },
-	{ "two disks", "*disk-full | *disk-full |", .reported = FULL("a", "1") "," FULL("b", "2") },
+	{ "two disks are two causes with one step", "*disk-full *disk-full |",
+	  .reported = FULL("a", "1") "," FULL("b", "2") },
 	{ "a full disk stops the database", "site-errors *disk-full instance-not-ready |",
 	  FULL("a", "1"), .db_down = true, .error_age_ms = 1 },
 	{ "one with room is no cause", "site-down *instance-not-ready | *disk-full |", FILLING,
@@ -142,15 +143,19 @@ static void check(const struct site *row, struct status *status)
 {
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_(groups_clear) struct problem_groups groups = {};
 	const struct problem errors = { .kind = (char *)"site-errors",
 					.object = (char *)"shop/a.test/" };
 
 	time_parse(NOW, &status->now_usec);
 	problems = status_problems(status);
-	for (struct problem_group group = { 0 }; groups_next(problems, &group);) {
-		for (const struct problem *at = group.first; at < group.end; at++)
+	groups = groups_make(problems, NULL);
+	for (const struct problem_group *group = groups.items; group < groups.items + groups.count;
+	     group++) {
+		for (size_t i = 0; i < group->count; i++)
 			strbuf_printf(&text, "%s%s%s", text.size ? " " : "",
-				      problem_follows(at, group.cause) ? "" : "*", at->kind);
+				      group->members[i].problem->cause ? "" : "*",
+				      group->members[i].problem->kind);
 		strbuf_puts(&text, " |");
 	}
 	is(text.text ?: "", row->expected, row->name);
@@ -284,8 +289,8 @@ static void test_refusal(const struct refusal *row)
 	causes_find(&status, list);
 	effect = &list->problems[!streq(list->problems[0].what, "effect")];
 	cause = &list->problems[effect == list->problems];
-	ok(problem_follows(effect, cause) == row->follows, "a refused pause explains: %s",
-	   row->name);
+	ok((effect->cause && streq(effect->cause->kind, cause->kind)) == row->follows,
+	   "a refused pause explains: %s", row->name);
 	timetable_clear(&status.timetable);
 }
 

@@ -132,9 +132,12 @@ static void decide_missing(const struct words *options, _unused_ const char *con
 					.n_unused = 1 };
 	char *branches[] = { word(options, "branch"), nullptr };
 	_cleanup_(strv_freep) char **down = nullptr;
-	_cleanup_(strv_freep) char **lines = consent_missing(&loss, branches, &down);
+	_cleanup_(consent_gaps_clear) struct failover_gaps gaps =
+		consent_missing(&loss, branches, &down);
 
-	put_list(result, "", lines);
+	is_int(strv_contains(gaps.namespaces, service.ns), gaps.lines != nullptr,
+	       "a gap names its namespace");
+	put_list(result, "", gaps.lines);
 	put_list(result, "down: ", down);
 }
 

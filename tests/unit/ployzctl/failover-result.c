@@ -17,13 +17,13 @@ static const struct {
 	{ "a page works", ROUTES(HTTP("odd")), 200, "a.example:7000 works" },
 	{ "so does one that is missing", ROUTES(HTTP("odd")), 499, "a.example:7000 works" },
 	{ "an error does not", ROUTES(HTTP("odd")), 500,
-	  "a.example:7000 it answers GET / on port 7000 with status 500" },
+	  "a.example:7000 answers GET / on port 7000 with status 500" },
 	{ "nor does silence", ROUTES(HTTP("odd")), 0,
-	  "a.example:7000 it does not answer GET / on port 7000" },
+	  "a.example:7000 does not answer GET / on port 7000" },
 	{ "a guessed port may have another protocol", ROUTES(TCP("web")), 0,
 	  "localhost:8080 works" },
 	{ "but its error counts", PUBLISH("web"), 502,
-	  "localhost:8080 it answers GET / on port 8080 with status 502" },
+	  "localhost:8080 answers GET / on port 8080 with status 502" },
 	{ "an HTTP route comes before a guess", ROUTES(TCP("web") "," HTTP("odd")) PUBLISH("web"),
 	  200, "a.example:7000 works" },
 	{ "a database gets no request", ROUTES(TCP("odd")) PUBLISH("odd"), 0, "no page" },
@@ -72,7 +72,8 @@ static char *judge_page(const char *keys, int64_t status)
 		"'udp'}}%s}}}",
 		keys);
 	const int64_t port = service_page_port(manifest->services);
-	_cleanup_free_ char *fault = port_page_fault(manifest->services, port, status);
+	_cleanup_free_ char *fault = page_fault(
+		&(struct page_change){ manifest->services, port, PAGE_UNKNOWN, status, false });
 
 	if (!port)
 		return xstrdup("no page");
@@ -93,11 +94,13 @@ int main(void)
 			"{'namespace': 'shop', 'services': [{'name': 'db'}, {'name': 'app'%s, "
 			"'slots': [{'slot': 0, 'instance': 'shop.app.0.d1', 'machine': '%s'}]}]}",
 			migration_rows[i].keys, migration_rows[i].machine);
-		_cleanup_(strv_freep) char **lines = strv_split("earlier", " ");
+		_cleanup_(consent_gaps_clear) struct failover_gaps gaps = {
+			.lines = strv_split("earlier", " ")
+		};
 		const bool found =
-			consent_add_unmigrated(head, (char *[]){ (char *)"m1", NULL }, &lines);
+			consent_add_unmigrated(head, (char *[]){ (char *)"m1", NULL }, &gaps);
 
-		is(found ? strstr(lines[1], "; ") + 2 : "", migration_rows[i].expected,
+		is(found ? strstr(gaps.lines[1], "; ") + 2 : "", migration_rows[i].expected,
 		   migration_rows[i].name);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(history_rows); i++)

@@ -79,13 +79,18 @@ static void test_kinds(const struct status *status)
 
 	for (int i = 0; i < 2000; i++)
 		problem_add(&list, PROBLEM_DISK_FULL, NULL, next_step_new("free it"), "disk %d", i);
+	problem_add(&list, PROBLEM_CLOCK_SKEWED, NULL, NEXT_NONE, "clock");
 	problem_add(&list, PROBLEM_VOLUME_LOST, NULL, next_step_new("run `rm %02000d`", 0), "lost");
 	overview_add_problems(overview, status, &list);
 	overview_abridge(overview, OVERVIEW_TEXT);
-	has(overview, "  disk 0 (1 of 2000 of this kind)\n    next: free it\n  lost\n",
-	    "one kind does not displace another");
+	has(overview, "  disk 0 (1 of 2000 of this kind)\n    next: free it\n    also: disk 1\n",
+	    "equal problems share a step");
+	has(overview, "\n  clock\n", "one kind does not displace a later one");
 	has(overview, "  lost\n    next: run `ployzctl doctor`, which",
 	    "a long next step is not shown in part");
+	is(overview->problems[0].what, "lost", "the order is that of the harm");
+	is(overview->problems[overview->counts[PART_PROBLEMS] - 1].what, "clock",
+	   "also after a cut");
 }
 
 /* --- deploys */

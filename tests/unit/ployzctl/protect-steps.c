@@ -26,7 +26,16 @@ static const struct row rows[] = {
 	  SET " run=offsite list" },
 	{ "or an alert", { "", WEBHOOK, PROTECTED }, ALERT " list" },
 	{ "neither is set up without consent", { "", OFFSITE " " WEBHOOK, "" }, "exit=2" },
-	{ "nor in a dry run", { "", "--yes --dry-run " OFFSITE " " WEBHOOK, "" }, "list" },
+	{ "the question follows the checks of the repository",
+	  { "refuses=set", "--yes " OFFSITE " " WEBHOOK, "" },
+	  "exit=2" },
+	{ "and those of the alert", { "refuses=add", "--yes " OFFSITE " " WEBHOOK, "" }, "exit=2" },
+	{ "but precedes their changes",
+	  { "refuses=none fails=set", "--yes " OFFSITE " " WEBHOOK, "" },
+	  "question " ALERT " " SET " exit=6" },
+	{ "nothing is set up in a dry run",
+	  { "", "--yes --dry-run " OFFSITE " " WEBHOOK, "" },
+	  "list" },
 	{ "a failed alert ends the command",
 	  { "fails=add", "--yes " OFFSITE " " WEBHOOK, "" },
 	  ALERT " exit=6" },
@@ -87,6 +96,8 @@ int session_refuse(enum failure_code code, _unused_ const char *hint, _unused_ c
 bool session_confirm(bool yes, _unused_ const char *question, _unused_ const char *what,
 		     int *ret_code)
 {
+	if (word(fake.options, "refuses"))
+		put(fake.result, "question");
 	if (!yes)
 		*ret_code = EXIT_USAGE;
 	return yes;
@@ -174,7 +185,11 @@ int schedule_run_now(_unused_ struct ployzctl *ctl, char *name, _unused_ bool qu
 static int note_verb(const struct command *command)
 {
 	_cleanup_free_ char *line = strv_join(command->argv, " ");
+	const bool is_refused = streq(word(fake.options, "refuses"), command->argv[0]);
+	const int code = is_refused ? EXIT_USAGE : command->proceed(command->userdata);
 
+	if (code)
+		return code;
 	put(fake.result, "[");
 	strbuf_printf(fake.result, "%s]", line);
 	return step(command->argv[0]);

@@ -188,28 +188,6 @@ static void test_report(void)
 	   "the report, whose wait is cut to the time of the new code");
 }
 
-static void test_pages(void)
-{
-	static const struct {
-		int64_t before, status;
-		bool fails_as_new, fails_as_old;
-	} pages[] = {
-		{ 200, 200, false, false }, { 200, 0, true, true },	{ 0, 0, false, false },
-		{ 399, 400, true, true },   { 200, 401, false, true },	{ 200, 403, false, true },
-		{ 400, 404, false, false }, { 200, 399, false, false }, { 0, 404, false, false },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(pages); i++) {
-		_cleanup_free_ char *new =
-			rehearsal_page_change(pages[i].before, pages[i].status, false);
-		_cleanup_free_ char *old =
-			rehearsal_page_change(pages[i].before, pages[i].status, true);
-
-		is_int(new != NULL, pages[i].fails_as_new, "the page of the new code");
-		is_int(old != NULL, pages[i].fails_as_old, "  and that of the old code");
-	}
-}
-
 static const char *step_of(const struct manifest *manifest, const char *service)
 {
 	const struct setting *variable =
@@ -298,7 +276,6 @@ int main(void)
 	test_waits();
 	test_blame();
 	test_report();
-	test_pages();
 	test_manifests();
 	test_graces();
 	test_old_tests();

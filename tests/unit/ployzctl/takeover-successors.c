@@ -106,8 +106,11 @@ static void try_verdict(const struct verdict_row *row)
 	_cleanup_(plan_freep) struct plan *plan = codec_new(&plan_schema);
 
 	open_project(&project, row->file);
-	if (findings && findings->n_originals && findings->originals[1].image_gone)
-		takeover_refuse(plan, "a useless step", "machine m1 lacks image sha256:1");
+	if (findings && findings->n_originals && findings->originals[1].image_gone) {
+		takeover_refuse(plan, "a useless step", "machine m1 lacks the image");
+		free(plan->refusals->path);
+		plan->refusals->path = xstrdup("services.my-db.image");
+	}
 	successors_judge(&project, findings, plan);
 	is_refused(plan, row->refusal, row->name);
 }

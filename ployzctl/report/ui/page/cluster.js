@@ -14,7 +14,7 @@ const NAMED_SERVICES = 8; // a roomy tile with more services has only their inst
 export function verdict({ status, machines, stale }) {
 	const silent = [...machines.values()].filter(machine => machine.state.tone === 'bad');
 
-	if (status?.digest.length) return { label: counted(status.digest.length, 'problem'), tone: silent.length || status.digest[0].harm === 'site' ? 'bad' : 'warn' };
+	if (status?.groups.length) return { label: counted(status.groups.length, 'problem'), tone: silent.length || status.groups[0].harm === 'site' ? 'bad' : 'warn' };
 	if (silent.length) return { label: `No answer from ${counted(silent.length, 'machine')}`, tone: 'bad' };
 	if (stale) return { label: 'Out of date', tone: 'unknown' };
 	return status ? { label: 'No problems', tone: 'good' } : { label: 'Checking', tone: 'unknown' };
@@ -91,7 +91,7 @@ export function clusterView(cluster) {
 			h('div', { class: `verdict ${tone}` }, mark(tone), heading(label, summary.filter(Boolean).join(' · '))),
 			heads.map(({ namespace, open }) => open && notice('busy', `Deploy ${open.deploy} of namespace ${namespace} is open. `,
 				h('a', { href: address(['deploys', namespace, open.deploy]) }, 'Follow it'))),
-			status && status.digest.length > 0 && section('Problems', problemList(cluster, status.digest)),
+			status && status.groups.length > 0 && section('Problems', problemList(cluster, status.groups)),
 			section('Machines', status?.store && h('p', { class: 'muted sentence' }, step(cluster.named(status.store)), '.'), map(cluster)),
 			section('Namespaces', namespaceTable(cluster)),
 		],

@@ -99,7 +99,7 @@ function volumeRow(cluster, namespace, volume, listed) {
 /** @param {Cluster} cluster @param {{ namespace: string, volume: Volume }[]} volumes */
 function volumeTable(cluster, volumes) {
 	// The next step of such a problem names the copy with which each volume can continue.
-	const problems = cluster.status?.digest.filter(
+	const problems = cluster.status?.groups.filter(
 		({ root: { kind, object } }) => kind === 'machine-unreachable' && volumes.some(({ volume }) => volume.machine === object)) ?? [];
 
 	return loaded(cluster, topic('copies'), listed => [

@@ -25,13 +25,13 @@ import { entries, store, topic } from './store.js';
  *   usage: { at_ms: number, cpu_usec?: number, memory_bytes?: number } }[] }} Usage
  * @typedef {{ what: string, next?: string, since?: string, kind?: string, object?: string, cause?: { kind: string, object?: string } }} Problem
  * @typedef {{ harm: 'site' | 'data' | 'other' | 'branch', what: string, cause: string | null, cause_label: string, steps: string[],
- *   also: string[], folded: string[], root: Problem }} Item Problems with one cause or one step.
+ *   others: string[], root: Problem }} Item Problems with one cause or one step.
  * @typedef {{ outcome: string, due_s: number, took?: string, reason?: string, exit_code?: number }} Run
  * @typedef {{ name: string, times?: { cron?: string, every?: string, zone?: string }, command?: string[], paused: boolean, next_s?: number,
  *   runs: Run[] }} Schedule
  * @typedef {{ host: string, namespace: string, kind: string, state: string, usable?: boolean, renew_s?: number, problem?: string,
  *   certificate?: { issuer?: string, not_after_s?: number } }} Certificate
- * @typedef {{ mirror: boolean, problems: Problem[], digest: Item[], machines: Record<string, { answering: string[], silent: string[], blind?: string }>,
+ * @typedef {{ mirror: boolean, problems: Problem[], groups: Item[], machines: Record<string, { answering: string[], silent: string[], blind?: string }>,
  *   links: [string, string][], schedules: Schedule[], certificates: Certificate[], store?: string, schedules_error?: string,
  *   certificates_error?: string, offsite_error?: string, cluster?: string, time?: string, earlier_backups: string[],
  *   offsite?: { saved?: { namespace: string, at_s: number, volumes?: string[], copies?: { name: string, at_s: number }[] }[] } }} Status

@@ -126,7 +126,7 @@ const HARMS = { site: { tone: 'bad', tag: 'visitors' }, data: { tone: 'warn', ta
 /** @param {Cluster} cluster @param {Item} item */
 function problemItem(cluster, item) {
 	const { tone, tag } = HARMS[item.harm];
-	const rest = [...item.also, ...item.folded];
+	const rest = item.others;
 
 	return h('li', { class: `harm-${item.harm}` },
 		mark(tone),

@@ -60,7 +60,7 @@ if ! is $? 0 'one failover succeeds' || [ -n "${SHOW-}" ]; then
 fi
 echo "# figure lease_wait_ms=$lease_wait_ms"
 like "$(cat "$work/failover")" 'interrupting the scheduled .*heal' 'it has met the heal'
-like "$(tail -n 1 "$work/failover")" "^all services are back from machine $dead" 'it says that everything is back'
+like "$(cat "$work/failover")" "^all services are back from machine $dead" 'it says that everything is back'
 ok 'the other gateways serve at once' serves
 staff_http "$observer" /tickets.json >"$work/tickets"
 is "$(jq '.tickets[0] | has("due")' "$work/tickets")" true 'the tickets have the new column'

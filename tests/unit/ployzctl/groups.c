@@ -1,7 +1,7 @@
-/* Tests the order and the merging of problems for people, and what a change of the store explains.
+/* Tests the groups of problems and their order, and what a change of the store explains.
  */
 
-#include "ployzctl/client/diagnosis/digest.h"
+#include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/core/screen.h"
 
 #include "tests/tap.h"
@@ -20,6 +20,10 @@ static const struct sample {
 	{ 'e', PROBLEM_SITE_ERRORS, "shop/a.test/", "a.test has errors", "start", NULL, 'm' },
 	{ 'i', PROBLEM_INSTANCE_NOT_READY, "shop.web.0.d", "instance", "logs", NULL, 'm' },
 	{ 'm', PROBLEM_MACHINE_UNREACHABLE, "m1", "machine", "start", NULL, 0 },
+	{ 'f', PROBLEM_SITE_ERRORS, "shop/f.test/", "f.test has errors", "logs", NULL, 0 },
+	{ 'd', PROBLEM_DISK_FULL, "m1/d", "nearly full", "free", NULL, 0 },
+	{ 'D', PROBLEM_DISK_FULL, "m2/d", "full", "free it", NULL, 0 },
+	{ 's', PROBLEM_STORE_DAMAGED, "m1", "store", "repair", NULL, 0 },
 	{ 'k', PROBLEM_CLOCK_SKEWED, "m1", "clock 1", SHARED, NULL, 0 },
 	{ 'l', PROBLEM_CLOCK_SKEWED, "m2", "clock 2", SHARED, NULL, 0 },
 	{ 'v', PROBLEM_STANDBY_MISSING, "shop/v", "v has no standby on m", SHARED, NULL, 0 },
@@ -50,6 +54,9 @@ static void add_sample(struct problem_list *list, const struct sample *sample)
 			    next_step_new("%s", sample->next), "%s", sample->what);
 	const struct sample *cause = sample->cause ? sample_of(sample->cause) : NULL;
 
+	problem->branch = xstrdup(sample->branch);
+	problem->mergeable = sample->letter != 'c';
+	problem->severity = sample->letter == 'D';
 	if (cause)
 		problem->cause =
 			codec_copy(&problem_cause_schema,
@@ -57,36 +64,77 @@ static void add_sample(struct problem_list *list, const struct sample *sample)
 							    (char *)cause->object });
 }
 
-/* Each item is `WHAT <CAUSE &ALSO +FOLDED >NEXT|`. */
-static char *digest_text(const char *letters)
+/* Each group is `HEADING <CAUSE &LISTED +COUNTED >NEXT|`. */
+static char *groups_text(const struct problem_list *list, const struct problem_list *known)
 {
-	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
-	_cleanup_(digest_clear) struct digest digest = { 0 };
+	_cleanup_(groups_clear) struct problem_groups groups = groups_make(list, known);
 	struct strbuf text = STRBUF_INIT;
+
+	for (size_t i = 0; i < groups.count; i++) {
+		const struct problem_group *group = &groups.items[i];
+
+		strbuf_puts(&text, group->heading);
+		if (group->cause && group->harm != HARM_BRANCH)
+			strbuf_printf(&text, " <%s", group->cause->what);
+		for (size_t j = 0; j < group->count; j++)
+			if (group->members[j].fold == MEMBER_LISTED)
+				strbuf_printf(&text, " &%s", group->members[j].problem->what);
+		if (group->n_counted)
+			strbuf_printf(&text, " +%zu", group->n_counted);
+		strbuf_printf(&text, "%s%s|", group->next ? " >" : "", group->next ?: "");
+	}
+	return strbuf_steal(&text);
+}
+
+static struct problem_list list_of(const char *letters)
+{
+	struct problem_list list = { NULL, 0 };
 
 	for (const char *letter = letters; *letter; letter++)
 		add_sample(&list, sample_of(*letter));
-	for (size_t i = 0; i < list.n_problems; i++) {
-		const struct problem_brief brief = {
-			.branch = (char *)sample_of(letters[i])->branch
-		};
+	return list;
+}
 
-		digest_add(&digest, &list.problems[i], codec_copy(&problem_brief_schema, &brief),
-			   false);
+static void test_order(void)
+{
+	static const char *const rows[][2] = {
+		{ "mieab", "abemi" }, { "kdDsfam", "amfsDdk" }, { "kvlxw", "vwxkl" },
+		{ "ISkm", "mkSI" },   { "kmu", "muk" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(problem_list_clear) struct problem_list list = list_of(rows[i][0]);
+		_cleanup_free_ char *before = groups_text(&list, NULL), *after = NULL;
+		char order[ARRAY_SIZE(samples) + 1] = "";
+
+		groups_order(&list);
+		for (size_t j = 0; j < list.n_problems; j++)
+			for (const char *letter = rows[i][0]; *letter; letter++)
+				if (streq(sample_of(*letter)->object, list.problems[j].object) &&
+				    sample_of(*letter)->kind == problem_kind_of(&list.problems[j]))
+					order[j] = *letter;
+		is(order, rows[i][1], "a list gets the order of its groups");
+		after = groups_text(&list, NULL);
+		is(after, before, "  and keeps its groups");
 	}
-	digest_finish(&digest);
-	for (const struct digest_item *item = digest.items; item < digest.items + digest.n_items;
-	     item++) {
-		strbuf_puts(&text, item->what);
-		if (item->cause)
-			strbuf_printf(&text, " <%s", item->cause);
-		for (char **also = item->also; also && *also; also++)
-			strbuf_printf(&text, " &%s", *also);
-		if (item->folded)
-			strbuf_printf(&text, " +%zu", strv_count(item->folded));
-		strbuf_printf(&text, "%s%s|", item->next ? " >" : "", item->next ?: "");
+}
+
+static void test_known(void)
+{
+	static const char *const rows[][3] = {
+		{ "the effect of a known cause is in no group", "i", "" },
+		{ "a site names that cause", "ai", "site a.test is down: x <machine +1 >start|" },
+		{ "a branch has its step", "S",
+		  "branch pr is down: machine m1 does not answer >start|" },
+	};
+	_cleanup_(problem_list_clear) struct problem_list known = list_of("m");
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(problem_list_clear) struct problem_list list = list_of(rows[i][1]);
+		_cleanup_free_ char *text = groups_text(&list, &known);
+
+		is(text, rows[i][2], rows[i][0]);
 	}
-	return strbuf_steal(&text);
 }
 
 static void test_items(void)
@@ -107,17 +155,18 @@ static void test_items(void)
 		{ "a kind without a plural shares only the step", "kl", "clock 1 &clock 2 >step|" },
 		{ "an effect on data raises its cause", "kmu", "machine +1 >start|clock 1 >step|" },
 		{ "a branch leaves the step to a cause outside it", "SmI",
-		  "machine >start|branch pr is down: machine m1 does not answer|" },
+		  "machine >start|branch pr is down: machine m1 does not answer +1|" },
 		{ "a branch without a site is counted under the cause", "mI",
 		  "machine +1 >start|" },
 		{ "a branch with its own cause", "TVW", "branch pr is down: v is lost +1 >rm|" },
-		{ "and one without a cause", "S", "branch pr is down: x >start|" },
+		{ "and one without a cause", "S", "branch pr: site s.test is down: x >start|" },
 		{ "the line of a branch has its worst problem", "CV",
 		  "branch pr: v is lost +1 >rm|" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_free_ char *text = digest_text(rows[i][1]);
+		_cleanup_(problem_list_clear) struct problem_list list = list_of(rows[i][1]);
+		_cleanup_free_ char *text = groups_text(&list, NULL);
 
 		is(text, rows[i][2], rows[i][0]);
 	}
@@ -183,6 +232,8 @@ static void test_store_change(void)
 int main(void)
 {
 	test_items();
+	test_order();
+	test_known();
 	test_steps();
 	test_quotes();
 	test_store_change();

@@ -1,5 +1,6 @@
-/* Estimates the traffic of the refreshes, and how far the earlier states will reach back. */
+/* Estimates the costs of `protect`, and prints them before its question. */
 #include "ployzctl/automation/protect/protect.h"
+#include "ployzctl/core/screen.h"
 
 #include "lib/model/rules/mounts.h"
 
@@ -103,7 +104,7 @@ static struct refresh_traffic measure(const struct protect_state *state, uint64_
 				every_usec);
 }
 
-void traffic_print(const struct protect_state *state, uint64_t every_usec)
+static void print_traffic(const struct protect_state *state, uint64_t every_usec)
 {
 	const struct refresh_traffic traffic = measure(state, every_usec);
 	const uint64_t unit_usec =
@@ -120,4 +121,69 @@ void traffic_print(const struct protect_state *state, uint64_t every_usec)
 	terminal_line(stderr, "  at the present rate of writes, the refreshes send up to %s a day",
 		      size);
 	terminal_line(stderr, STATES "about %s", reach);
+}
+
+static void print_volumes(const struct ployzctl *ctl, const struct standby_sites *sites)
+{
+	_cleanup_(strv_freep) char **machines = NULL;
+	_cleanup_free_ char *size = NULL, *pause = NULL, *places = NULL;
+	const struct standby_site *slowest = NULL;
+	uint64_t bytes = 0;
+
+	for (size_t i = 0; i < sites->count; i++) {
+		const struct standby_site *site = &sites->items[i];
+		_cleanup_free_ char *own_size = size_human((uint64_t)site->bytes);
+		_cleanup_free_ char *own_pause = duration_human(site->pause_usec);
+
+		if (!site->machine || !site->bytes)
+			continue;
+		if (!screen_is_brief(ctl))
+			terminal_line(stderr,
+				      "  %s/%s, with any other volumes of its services: up to %s, "
+				      "probably on machine %s, pauses of about %s",
+				      site->ns, site->volume, own_size, site->machine, own_pause);
+		bytes += (uint64_t)site->bytes;
+		strv_push_unique(&machines, xstrdup(site->machine));
+		if (!slowest || site->pause_usec > slowest->pause_usec)
+			slowest = site;
+	}
+	if (!slowest) {
+		terminal_line(stderr, "  each standby takes the disk space of its volume, and each "
+				      "refresh pauses its services");
+		return;
+	}
+	size = size_human(bytes);
+	pause = duration_human(slowest->pause_usec);
+	places = screen_phrase("machine", "machines", machines);
+	terminal_line(stderr,
+		      "  the standbys take up to %s on %s, and as much again while there is room",
+		      size, places);
+	terminal_line(stderr,
+		      "  each refresh pauses a volume's services, those of %s/%s longest: about %s",
+		      slowest->ns, slowest->volume, pause);
+}
+
+void costs_print(const struct protect_state *state, const struct schedule_choice *choice)
+{
+	_cleanup_free_ char *every = duration_human(choice->standby_usec);
+
+	if (choice->adds_heal) {
+		terminal_line(stderr, "schedule " PROTECT_HEAL " will replace the replicas of a "
+				      "machine that is silent for 8 s or reboots");
+		terminal_line(stderr, "  it moves no data, and a replica on a machine that is only "
+				      "cut off then runs twice");
+		if (!screen_is_brief(state->status.ctl))
+			terminal_line(stderr, "  `update: stop-first` prevents that; each running "
+					      "image takes disk space on a second machine");
+	}
+	if (!choice->standby_usec)
+		return;
+	terminal_line(stderr,
+		      "schedule " PROTECT_STANDBY
+		      " will copy each volume to a second machine every %s, also later ones",
+		      every);
+	print_volumes(state->status.ctl, &state->sites);
+	print_traffic(state, choice->standby_usec);
+	terminal_line(stderr,
+		      "  after a boot, a service with a standby waits until the store answers");
 }
