@@ -4,6 +4,9 @@
 #include "lib/model/rules/http-port.h"
 
 #define ANSWER_AGE_USEC 100000ULL /* how long before this phase an answer may have arrived */
+#define SILENT_STATUS                                                               \
+	504 /* is recorded for a page without an answer, as a gateway would give it \
+	     */
 
 static bool is_new(const struct candidate *c)
 {
@@ -183,7 +186,7 @@ static enum phase_result take(struct rollout *r, const struct participant *p)
 			continue;
 		for (size_t j = 0; probed->ports && j < probed->ports->count; j++)
 			if (streq(probed->ports->items[j].instance, c->instance))
-				c->page_status = probed->ports->items[j].status;
+				c->page_status = probed->ports->items[j].status ?: SILENT_STATUS;
 		result = judge(r, c, at < probed->n_instances ? &probed->instances[at++] : &none);
 		result = failover_blame(r, c, result);
 		if (result == PHASE_FAILED)

@@ -154,7 +154,8 @@ enum phase_result answers_take_miss(struct rollout *r, struct candidate *c,
 
 /* --- the status of the page, with which a failover compares */
 
-/* One request suffices for a page that works. A release with --no-port-check may end that. */
+/* A request can lengthen a pause, so only a recorded error page is tested again. A release with
+ * --no-port-check may bring one. */
 bool answers_wants_page(const struct rollout *r, const struct candidate *c)
 {
 	const struct head_service *before =
@@ -162,7 +163,8 @@ bool answers_wants_page(const struct rollout *r, const struct candidate *c)
 
 	return answers_may_be_waived(r) && !c->page_status && !c->finished &&
 	       service_page_port(c->service) &&
-	       (!before || !page_works(before->page_status) || r->request->no_port_check);
+	       (!before || !before->page_status || before->page_status == ERROR_STATUS ||
+		r->request->no_port_check);
 }
 
 /* --- a kept proxy, whose page shows whether the application behind it works */

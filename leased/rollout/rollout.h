@@ -59,7 +59,6 @@ void rollout_send_note(struct rollout *rollout, struct progress note, const char
 	_printf_(3, 4);
 #define rollout_note(r, ...) rollout_send_note(r, (struct progress){}, __VA_ARGS__)
 #define rollout_warn(r, ...) rollout_send_note(r, (struct progress){ .warns = true }, __VA_ARGS__)
-/* A note that the rollout continues without a machine. */
 #define rollout_note_absent(r, machine, ...) \
 	rollout_send_note(r, (struct progress){ .absent = (char *)(machine) }, __VA_ARGS__)
 /* Sets and reports the record's phase. */

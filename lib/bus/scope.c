@@ -206,7 +206,8 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 				   "ask an operator who may make changes to run the command",
 				   "cannot authorise request %s: operator %s may only read",
 				   subject_verb(subject), record->name);
-	if (operator_only_reads(record) && subject == SUBJECT_IMAGE_LIST)
+	if (operator_only_reads(record) &&
+	    (subject == SUBJECT_IMAGE_LIST || subject == SUBJECT_IMAGE_NEEDS))
 		return check_listed(record, subject, (char *const[]){ EVERY_NAMESPACE, NULL },
 				    failure);
 	if (is_takeover(subject, request) && !(record->cluster && record->system))

@@ -115,14 +115,20 @@ bool page_works(int64_t status)
 	return status > 0 && status < 500;
 }
 
+/* A proxy or a service gives these while it starts, so they say nothing about its usual answer. */
+static bool is_transient(int64_t status)
+{
+	return status >= 502 && status <= 504;
+}
+
 char *page_fault(const struct page_change *change)
 {
-	const int64_t before = change->before, status = change->status;
+	const int64_t before = is_transient(change->before) ? PAGE_UNKNOWN : change->before;
+	const int64_t status = change->status;
 	const bool has_vanished =
 		change->is_same_code && page_works(before) && before < 400 && status >= 400;
 
-	if ((before != PAGE_UNKNOWN && !page_works(before)) ||
-	    (page_works(status) && !has_vanished))
+	if (status == before || (page_works(status) && !has_vanished))
 		return NULL;
 	if (status)
 		return xasprintf("answers GET / on port %lld with status %lld",

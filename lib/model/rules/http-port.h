@@ -36,7 +36,7 @@ struct page_change {
 };
 bool page_works(int64_t status);
 /* Returns how the change has broken the page, such as `does not answer GET / on port 80`, or NULL.
- * A page that failed before may fail again. The caller owns the result. */
+ * A page may repeat its earlier error, other than 502 to 504. The caller owns the result. */
 char *page_fault(const struct page_change *change);
 
 #endif

@@ -10,13 +10,6 @@ struct listing {
 	size_t count;
 };
 
-static uint64_t usec_of(const char *time)
-{
-	uint64_t usec = 0;
-
-	return time && time_parse(time, &usec) == 0 ? usec : 0;
-}
-
 /* A state from before a removal or an import is that of another volume with the same name. */
 static void add(struct listing *listing, struct volume_state state)
 {
@@ -65,15 +58,15 @@ static void add_moments(struct listing *listing, const char *machine)
 			standby = find_copy(listing, machine, moment->generation);
 		if (standby)
 			add(listing,
-			    (struct volume_state){
-				    .item = standby,
-				    .moment = moment,
-				    .first_usec = moment_usec(moment),
-				    .last_usec = usec_of(moment->undo_bytes
-								 ? moment->until
-								 : standby->copy->capture->taken),
-				    .epoch = moment->epoch,
-				    .revision = moment->revision });
+			    (struct volume_state){ .item = standby,
+						   .moment = moment,
+						   .first_usec = moment_usec(moment),
+						   .last_usec = stamp_usec(
+							   moment->undo_bytes
+								   ? moment->until
+								   : standby->copy->capture->taken),
+						   .epoch = moment->epoch,
+						   .revision = moment->revision });
 	}
 }
 
@@ -92,7 +85,7 @@ static void add_snapshot(struct listing *listing, const struct inventory_item *i
 	    timeline_find(timeline_on(listing, item->machine), item->generation))
 		return;
 	add(listing, (struct volume_state){ .item = item,
-					    .first_usec = usec_of(capture->taken),
+					    .first_usec = stamp_usec(capture->taken),
 					    .epoch = ancestry_epoch(item->copy),
 					    .revision = capture->revision });
 }

@@ -58,7 +58,7 @@ int outcome_report_brief(FILE *to, const struct deploy *record, char *const *abs
  * whether a failover has brought the site back, and the URLs. */
 void ending_print(const struct deploy_task *task, const struct deploy *record, char *const *absent);
 /* Waits some seconds for the namespace of a committed failover. Returns the reasons why it may
- * still be down, which the caller owns. With task->is_step, the DNS records are not checked. */
+ * still be down, which the caller owns. With task->failover, the DNS records are not checked. */
 char **ending_await_recovery(const struct deploy_task *task);
 
 #endif

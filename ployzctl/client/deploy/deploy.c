@@ -156,7 +156,7 @@ int deploy_task_measure(struct deploy_task *task)
 		moves_show(ctl, moves);
 	else if (screen_is_step(ctl))
 		moves_warn(moves, stderr);
-	else if (!ctl->options.json)
+	else if (!ctl->options.json || ctl->hides_results)
 		moves_print(moves, stderr);
 	return 0;
 }
@@ -257,7 +257,7 @@ static int add_certificates(const struct deploy_task *task, int code)
 	struct ployzctl *ctl = task->ctl;
 	int certificates = 0;
 
-	if (ctl->signalled || task->relocation || task->failover || !tls_is_needed(task->manifest))
+	if (ctl->signalled || task->relocation || !tls_is_needed(task->manifest))
 		return code;
 	certificates = obtain_certificates(ctl, SUBJECT_CERT_RENEW,
 					   &(struct cert_request){ .ns = task->manifest->ns });
@@ -290,7 +290,7 @@ int deploy_task_submit(struct deploy_task *task)
 	task->revision = task->committed && record->changed ? record->revision : 0;
 	if (!task->hides_failure)
 		isolation_explain(ctl, record, task->lineage);
-	if (!task->committed || task->is_step)
+	if (!task->committed || task->is_step || task->failover)
 		return code;
 	code = add_certificates(task, code);
 	ending_print(task, record, absent_machines(task));

@@ -187,7 +187,7 @@ static void check_routes(const struct deploy_task *task, const struct snapshot *
 	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 
-	if (!task->is_step)
+	if (!task->failover)
 		hosts_look_up(&own, &addresses);
 	if (addresses.unanswered)
 		strv_push(doubts, xasprintf("this computer's resolver does not answer for %zu of "
@@ -348,13 +348,13 @@ void ending_print(const struct deploy_task *task, const struct deploy *record, c
 	struct ployzctl *ctl = task->ctl;
 	const bool is_site = has_routes(task->manifest);
 
-	if (!task->failover && outcome_awaits(record, absent))
+	if (outcome_awaits(record, absent))
 		print_clean_up(record);
-	if (!task->failover && !(fit_is_screen(stdout) && is_failover(task->plan)))
+	if (!fit_is_screen(stdout) || !is_failover(task->plan))
 		print_migrations(task);
 	if (!fit_is_screen(stdout) || ctl->signalled || ctl->ended)
 		return;
-	if (task->failover || is_failover(task->plan))
+	if (is_failover(task->plan))
 		print_verdict(task, is_site ? "site" : "namespace");
 	if ((is_site || has_ports(task->manifest)) && !ctl->ended)
 		print_addresses(task, record->ns);

@@ -549,7 +549,7 @@ static void open_display(struct follow *f, bool plan)
 {
 	const bool animated = !f->shared && terminal_animates();
 
-	if (f->ctl->options.json)
+	if (f->ctl->options.json && !f->ctl->hides_results)
 		return;
 	f->live = live_new(stderr, animated, plan);
 	if (brief_is_wanted(f->ctl))

@@ -324,6 +324,11 @@ static bool is_of_backups(struct relation r)
 	return streq(r.effect->problem->object, OFFSITE_SCHEDULE);
 }
 
+static bool is_of_heal(struct relation r)
+{
+	return streq(r.effect->problem->object, PROTECT_HEAL);
+}
+
 /* --- the rules */
 
 #define KINDS(...) ((const enum problem_kind[]){ __VA_ARGS__, PROBLEM_UNKNOWN })
@@ -358,6 +363,7 @@ static const struct rule {
 	{ KINDS(PROBLEM_STANDBY_STALE), KINDS(PROBLEM_PAUSE_REFUSED), same_volume },
 	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(PROBLEM_PAUSE_REFUSED), copies_volume },
 	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(PROBLEM_OFFSITE_LACKS_DATA), is_of_backups },
+	{ KINDS(PROBLEM_SCHEDULE_FAILED), KINDS(MACHINE_KINDS), is_of_heal },
 	{ KINDS(PROBLEM_DEPLOY_LEFTOVERS), KINDS(MACHINE_KINDS), has_leftovers },
 	{ KINDS(PROBLEM_PEER_UNREACHABLE, PROBLEM_ROUTE_UNSERVED), KINDS(PROBLEM_LINKS_DOWN),
 	  same_machine },

@@ -32,12 +32,9 @@ char *status_offsite_summary(const struct status *status)
  * settings, because the record expires after 90 days without a command. */
 static int64_t protected_since_s(const struct status *status)
 {
-	uint64_t usec = 0;
-
 	if (status->offsite && status->offsite->since_s)
 		return MAX2(status->offsite->completed_s, status->offsite->since_s);
-	time_parse(status_offsite_settings(status)->since ?: "", &usec);
-	return (int64_t)(usec / 1000000);
+	return (int64_t)(stamp_usec(status_offsite_settings(status)->since) / 1000000);
 }
 
 static struct next_step overdue_step(const struct timetable_row *row)

@@ -8,26 +8,19 @@ static constexpr int64_t SOON_S = 3600; /* a chat gets a problem whose repair is
 /* The first copies of frequent refreshes take turns, so one run does not try every namespace. */
 static constexpr int64_t TURNS_S = 300;
 
-static int64_t seconds_of(const char *time)
-{
-	uint64_t usec = 0;
-
-	return time && time_parse(time, &usec) == 0 ? (int64_t)(usec / 1'000'000) : 0;
-}
-
 /* Whether the schedule has had its chance: a run has ended that began after the last change of the
  * namespace and of the members. */
 static bool has_tried(const struct snapshot *snapshot, const struct head *head,
 		      const struct timetable_row *row)
 {
 	const struct schedule_run *run = status_ended_run(timetable_state(row));
-	int64_t changed_s = seconds_of(head->at);
+	uint64_t changed_usec = stamp_usec(head->at);
 
 	for (size_t i = 0; i < snapshot->n_members; i++)
-		changed_s = MAX2(changed_s, seconds_of(snapshot->members[i]->since));
+		changed_usec = MAX2(changed_usec, stamp_usec(snapshot->members[i]->since));
 	return run &&
-	       run->due_s >
-		       changed_s + (protection_is_routine(timetable_schedule(row)) ? TURNS_S : 0);
+	       run->due_s > (int64_t)(changed_usec / 1'000'000) +
+				    (protection_is_routine(timetable_schedule(row)) ? TURNS_S : 0);
 }
 
 /* `command` does the work of the schedule at once. */

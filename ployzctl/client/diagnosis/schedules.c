@@ -235,14 +235,12 @@ static int64_t refreshed_s(const struct workload *workload, const struct refresh
 
 	for (size_t i = 0; i < workload->n_standbys; i++) {
 		const struct standby *standby = &workload->standbys[i];
-		uint64_t usec = 0;
 
 		if (streq(standby->copy->ns, refresh->head->ns) &&
 		    ancestry_is_standby(volume, standby->copy) &&
 		    !streq(standby->machine, volume->machine) &&
-		    (!refresh->machine || streq(standby->machine, refresh->machine)) &&
-		    time_parse(standby->copy->capture->taken, &usec) == 0)
-			newest_usec = MAX2(newest_usec, usec);
+		    (!refresh->machine || streq(standby->machine, refresh->machine)))
+			newest_usec = MAX2(newest_usec, stamp_usec(standby->copy->capture->taken));
 	}
 	return (int64_t)(newest_usec / 1000000);
 }

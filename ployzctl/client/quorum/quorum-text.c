@@ -18,20 +18,28 @@ static bool store_is_stale(const struct quorum_plan *plan, const char *machine)
 	return plan->n_streams > 0;
 }
 
-char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
+size_t quorum_plan_stores(const struct quorum_plan *plan)
 {
-	const struct probed_machine *leaving = quorum_plan_machine(plan, except);
-	size_t machines = 0, stores = 0;
+	size_t stores = 0;
 
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
 		const struct seat *seat = quorum_seat(plan->current, view->machine);
 
-		machines += view->probe && view != leaving;
 		stores += view->probe && seat && !seat->leaving &&
 			  !store_is_stale(plan, view->machine);
 	}
-	return quorum_observed_summary(plan->current, machines, stores);
+	return stores;
+}
+
+char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
+{
+	const struct probed_machine *leaving = quorum_plan_machine(plan, except);
+	size_t machines = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++)
+		machines += plan->machines[i].probe && &plan->machines[i] != leaving;
+	return quorum_observed_summary(plan->current, machines, quorum_plan_stores(plan));
 }
 
 static size_t streams_led(const struct quorum_plan *plan, const char *machine)

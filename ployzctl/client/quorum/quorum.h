@@ -9,6 +9,7 @@
 
 /* --- quorum-text.c (pure): each text is owned by the caller */
 
+size_t quorum_plan_stores(const struct quorum_plan *plan); /* how many stores answer */
 /* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
  * `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);

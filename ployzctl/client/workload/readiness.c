@@ -26,27 +26,15 @@ static struct service_case service_of(const struct workload *workload, const str
 
 /* --- machines */
 
-static bool is_among(const char *value, char *const *wanted)
-{
-	return !wanted || !*wanted || (value && strv_contains(wanted, value));
-}
-
-static bool has_labels(const struct workload *workload, const struct member *member,
-		       const struct pairs *wanted)
+/* Without the label `arch`, the engine's architecture counts. */
+static bool has_arch(const struct workload *workload, const struct member *member,
+		     const char *wanted)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(workload->snapshot, member->id);
 	const struct agent_listed *listed = workload_response(workload, member->id)->listed;
 	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
 
-	for (size_t i = 0; i < wanted->count; i++) {
-		const char *value = pairs_get(&member->labels, wanted->items[i].key);
-
-		if (!value && streq(wanted->items[i].key, "arch"))
-			value = arch;
-		if (!streq(value, wanted->items[i].value))
-			return false;
-	}
-	return true;
+	return !wanted || streq(pairs_get(&member->labels, "arch") ?: arch, wanted);
 }
 
 bool readiness_region_is_closed(const struct snapshot *snapshot, const char *name)
@@ -67,11 +55,8 @@ static bool is_eligible(const struct service_case *s, const struct response *res
 
 	return response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
 	       !readiness_region_is_closed(s->workload->snapshot, member->region) &&
-	       (is_among(member->id, placement->machines) ||
-		is_among(member_name(member), placement->machines)) &&
-	       is_among(member->region, placement->regions) &&
-	       is_among(member->zone, placement->zones) &&
-	       has_labels(s->workload, member, &placement->labels);
+	       copy_ranking_admits(placement, member) &&
+	       has_arch(s->workload, member, pairs_get(&placement->labels, "arch"));
 }
 
 static size_t slots_on(const struct head_service *service, const char *machine)

@@ -232,7 +232,8 @@ static void print_store(const struct remote *remote)
 	    !ctl->signalled)
 		growth_explain(ctl, ctl->machine);
 	summary = quorum_plan_summary(plan, NULL);
-	dependence_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary);
+	dependence_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary,
+				 quorum_plan_stores(plan) == quorum_size(plan->current));
 }
 
 /* Returns the version of nats-server that a store runs (borrowed), or NULL. */

@@ -25,7 +25,7 @@ static void report(struct ployzctl *ctl, size_t machines, const json_t *status)
 		return; /* older versions do not report a quorum */
 	print_refusal(status);
 	summary = quorum_summary(quorum, machines);
-	dependence_print_summary(ctl, ctl->options.json ? stderr : stdout, quorum, summary);
+	dependence_print_summary(ctl, ctl->options.json ? stderr : stdout, quorum, summary, true);
 }
 
 /* Whether the issuer has yet to give this machine its operator and the secrets. */

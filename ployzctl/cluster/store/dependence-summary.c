@@ -3,13 +3,12 @@
 #include "ployzctl/cluster/store/store.h"
 
 void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
-			      const char *summary)
+			      const char *summary, bool all_answer)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(problem_list_clear) struct problem_list problems = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *seats = quorum_machines(quorum);
-	_cleanup_free_ char *tolerant = quorum_summary(quorum, quorum_size(quorum));
 	size_t losses = quorum_size(quorum) / 2;
 
 	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
@@ -19,7 +18,7 @@ void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quoru
 			    failure.message ? failure.message : "interrupted");
 	else
 		key_holders_dependence(&keyring, MAX2(losses, (size_t)1), &problems);
-	if (problems.n_problems && losses && streq(summary, tolerant))
+	if (problems.n_problems && losses && all_answer)
 		terminal_line(to, "the store runs on %s", seats);
 	else
 		terminal_line(to, "%s", summary);

@@ -24,7 +24,7 @@ int verb_upgrade_plan(struct ployzctl *ctl, const struct command *command);
 /* Prints `summary`, the description of `quorum`, to `to`. If the loss of a machine would lock the
  * operators out or make a secret unreadable, prints that instead of the store's tolerance. */
 void dependence_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *quorum,
-			      const char *summary);
+			      const char *summary, bool all_answer);
 
 /* --- dismiss.c */
 

@@ -176,7 +176,7 @@ static int submit(struct attempt *attempt)
 		code = filling_plan(&attempt->filling) ?: deploy_task_submit(task);
 	if (task->committed && restoration->n_volumes)
 		restoration_clean_up(task->ctl, restoration);
-	if (task->committed && task->is_step && !task->ctl->signalled)
+	if (task->committed && (task->is_step || fit_is_screen(stdout)) && !task->ctl->signalled)
 		check_recovery(attempt->failover, task);
 	if (task->record && task->record->failed_service) {
 		reason = xasprintf(

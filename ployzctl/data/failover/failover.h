@@ -102,7 +102,7 @@ struct failover_task {
 	struct risk *agreed;
 	struct risk_view view;
 	char **branches, **down_branches; /* these do not affect the exit code */
-	struct pairs doubts; /* in the short form: namespace → why it may still be down */
+	struct pairs doubts;		  /* on a terminal: namespace → why it may still be down */
 	struct backup_source source;
 	enum { SOURCE_CLOSED, SOURCE_OPEN, SOURCE_FAILED } source_state;
 };

@@ -100,7 +100,6 @@ static void print_lost(const struct result *result)
 
 	for (size_t i = 0; i < result->agreed->n_volumes; i++) {
 		const struct risk_volume *volume = &result->agreed->volumes[i];
-		uint64_t usec = 0;
 
 		if (is_left(result->left, volume))
 			continue;
@@ -109,9 +108,7 @@ static void print_lost(const struct result *result)
 			continue;
 		}
 		count++;
-		if (time_parse(volume->taken ?: "", &usec) < 0)
-			usec = 0;
-		oldest_usec = MIN2(oldest_usec, usec);
+		oldest_usec = MIN2(oldest_usec, stamp_usec(volume->taken));
 	}
 	phrase = screen_phrase("volume", "volumes", empty);
 	time = oldest_usec ? status_due_text((int64_t)(oldest_usec / 1000000))

@@ -113,15 +113,12 @@ static const struct listed_backup *inherited_end(struct backup_list *list,
 static bool is_forgotten(const struct listed_backup *backup, const struct listed_backup *end,
 			 const struct backup_origin *origin)
 {
-	uint64_t since_usec = 0;
-
 	if (!backup->rival || !streq(backup->store, origin->store) ||
 	    backup->link.generation >= origin->generation)
 		return false;
 	if (end && (backup->number <= end->number || strv_contains(backup->link.others, end->id)))
 		return false;
-	return time_parse(origin->generation_since ?: "", &since_usec) == 0 &&
-	       backup->began_s < (int64_t)(since_usec / 1000000);
+	return backup->began_s < (int64_t)(stamp_usec(origin->generation_since) / 1000000);
 }
 
 void chain_judge(struct backup_list *list, const struct chain_reader *reader)

@@ -13,10 +13,7 @@ static void add_copy(struct offsite_saved *row, char *volume, struct offsite_cop
  * even if the clock of the snapshot's machine is behind. */
 int64_t saved_instant(const struct catalogue *catalogue, const struct saved_namespace *saved)
 {
-	uint64_t taken_usec = 0;
-
-	time_parse(saved->taken ?: "", &taken_usec);
-	return MAX2(catalogue->began_s, (int64_t)(taken_usec / 1000000));
+	return MAX2(catalogue->began_s, (int64_t)(stamp_usec(saved->taken) / 1000000));
 }
 
 static void add_copies(const struct offsite_state *state, const struct catalogue *catalogue,

@@ -1,5 +1,6 @@
 /* `ployzctl offsite set`: opens or creates a repository, tests it from every machine, and only then
  * stores the settings and the schedule. */
+#include <libgen.h>
 #include <pwd.h>
 #include <sys/stat.h>
 
@@ -170,12 +171,12 @@ static void complete(struct setup *setup)
 	recovery->log_key = earlier ? xstrdup(earlier->log_key) : secret_private_key();
 }
 
-static int refuse_file(const struct setup *setup)
+static const char other_settings[] = "it exists, and has other settings";
+
+static int refuse_file(const struct setup *setup, const char *reason)
 {
-	return session_refuse(
-		FAILURE_REFUSED, "name a new file with --recovery-file",
-		"cannot write the recovery file %s: it exists, and has other settings",
-		setup->path);
+	return session_refuse(FAILURE_REFUSED, "name a new file with --recovery-file",
+			      "cannot write the recovery file %s: %s", setup->path, reason);
 }
 
 static int read_file(struct setup *setup)
@@ -190,13 +191,15 @@ static int read_file(struct setup *setup)
 		return session_report(&failure);
 	setup->path = named ? xstrdup(named) : context_recovery_path(setup->origin->cluster);
 	if (lstat(setup->path, &st) < 0)
-		return 0;
+		return access(dirname(strdupa(setup->path)), W_OK) < 0
+			       ? refuse_file(setup, strerror(errno))
+			       : 0;
 	code = settings_read_file(setup->path, "name a new file with --recovery-file",
 				  &setup->filed);
 	if (code)
 		return code;
 	if (!streq(setup->filed->repository, setup->wanted->recovery->repository))
-		return refuse_file(setup);
+		return refuse_file(setup, other_settings);
 	return 0;
 }
 
@@ -210,7 +213,7 @@ static int ensure_file(const struct setup *setup)
 	if (!setup->filed)
 		return settings_write_file(setup->path, setup->wanted->recovery);
 	filed = codec_encode(&recovery_schema, setup->filed);
-	return json_equal(wanted, filed) ? 0 : refuse_file(setup);
+	return json_equal(wanted, filed) ? 0 : refuse_file(setup, other_settings);
 }
 
 /* Creates the directory for the user of the scheduled runs on an installed system, because restic.c

@@ -65,19 +65,24 @@ static void add_items(struct stock *stock, const struct machine_answer *answer, 
 	}
 }
 
+static bool is_older(const struct snapshot *snapshot, const char *machine)
+{
+	const struct machine_facts *facts = snapshot_machine_facts(snapshot, machine);
+
+	return facts && version_is_older(facts->version);
+}
+
 static int stock_read(struct stock *stock, bool only_unused)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(strv_freep) char **machines = NULL;
-	const struct machine_facts *facts = NULL;
 	bool answered = false;
 	int code;
 
 	if (snapshot_read(stock->ctl, &snapshot, &failure) < 0)
 		return await_report(stock->ctl, &failure);
-	facts = snapshot_machine_facts(snapshot, stock->ctl->local);
-	if (facts && version_is_older(facts->version) &&
+	if ((is_older(snapshot, stock->ctl->local) || is_older(snapshot, stock->ctl->machine)) &&
 	    novelty_check_members(stock->ctl, "ask placerd which images are needed", &failure) < 0)
 		return await_report(stock->ctl, &failure);
 	machines = snapshot_machines(snapshot);

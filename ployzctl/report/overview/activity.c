@@ -109,13 +109,6 @@ static void add_operations(struct overview *overview, const struct status *statu
 
 /* --- failed deploys */
 
-static bool is_recent(const struct status *status, const char *at)
-{
-	uint64_t usec = 0;
-
-	return at && time_parse(at, &usec) == 0 && usec + RECENT_USEC > status->now_usec;
-}
-
 static void add_failure(struct overview *overview, const struct deploy *record, bool superseded,
 			bool urgent)
 {
@@ -157,7 +150,8 @@ static void add_failures(struct overview *overview, const struct status *status)
 		at = snapshot_head(status->snapshot, record->ns);
 		superseded = map_get(&committed, record->ns) != NULL;
 		last = !map_put(&failed, record->ns, record) && !superseded;
-		if (is_recent(status, record->at) || (last && at && !head_is_empty(at->head)))
+		if (stamp_usec(record->at) + RECENT_USEC > status->now_usec ||
+		    (last && at && !head_is_empty(at->head)))
 			add_failure(overview, record, superseded, last);
 	}
 }

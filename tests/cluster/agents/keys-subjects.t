@@ -105,7 +105,7 @@ meshd.invite.rm - {"id":"abcdefghijkl"}
 meshd.operator.rm - {"name":"reader"}
 meshd.machine.set - {"machine":"$machine","name":"other"}
 meshd.machine.state - {"machine":"$machine","life_cycle":"draining"}
-meshd.machine.check reader {"machine":"$machine","life_cycle":"draining"}
+meshd.machine.check - {"machine":"$machine","life_cycle":"draining"}
 meshd.region.set - {"name":"eu","role":"compute"}
 meshd.region.rm - {"name":"eu"}
 meshd.peers all {}

@@ -134,6 +134,8 @@ within 120 eval 'ctl protect --off 2>&1 | grep -q "volume rm later/data standby"
 case_result '--off names a standby that it cannot delete' "$work/out"
 
 succeeds schedule rm own
+exits_with 6 protect --every 7d --offsite "$work/repository" --recovery-file "$work/absent/recovery"
+said 'cannot write the recovery file .*: No such file or directory'
 succeeds protect --yes --every 7d --offsite "$work/repository" --recovery-file "$work/recovery" --webhook http://127.0.0.1:9/hook
 lists backups true .
 lists alerts true 'alert protect'

@@ -140,7 +140,7 @@ like "$text" 'namespaces (board, team|team, board) are back.*5 volumes have lost
 	'  it ends with what works, what is lost, what is down, and the steps'
 ok '  which is true' get board.example /
 shown doctor-branch 1 doctor
-like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging`' '  it advises ns rm'
+like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging --volumes`' '  it advises ns rm'
 unlike "$text" 'machine rm --force' '  and not the removal of the machine'
 like "$text" 'volumes .* lack a standby.* wait .* for schedule protect-standby, or run `ployzctl volume standby --all`' \
 	'  the volumes without a standby share one line, with the time of their repair'

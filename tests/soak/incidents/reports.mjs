@@ -32,7 +32,7 @@ function parse(output) {
 async function terminal(...options) {
 	const { out } = await run('env', ['SCREEN_COLUMNS=2000', 'tests/lib/on-screen', 'ployzctl', 'doctor', ...options]);
 
-	return parse(out.replace(/^(cannot test|cannot check leases|warning:).*\n/gm, ''));
+	return parse(out.replace(/^(cannot test|cannot check leases|warning:|ployzctl: cannot use PLOYZ_INTENT).*\n/gm, ''));
 }
 
 async function onPage(page) {

@@ -143,6 +143,18 @@ static const struct script_row rows[] = {
 	  "> m1 agentd.probe\n"
 	  "enter commit\n"
 	  "sent \"page_status\":404" },
+	{ "a page without an answer is recorded too",
+	  { .manifest = SHOP(SITE, ""), .head = HEAD_WITH(""), .plan = OVERLAP },
+	  "enter query\n"
+	  "< m1 probe {\"instances\":[{\"sequence\":7,\"instance\":" INSTANCE("shop.web.0.d2", "ready") "}],"
+	  "\"ports\":{\"items\":[{\"instance\":\"shop.web.0.d2\",\"port\":80}]}}\n"
+	  "enter commit\n"
+	  "sent \"page_status\":504" },
+	{ "so that it delays no later deploy",
+	  { .manifest = SHOP(SITE, ""), .head = HEAD_OF_PAGE(504), .plan = OVERLAP },
+	  "enter query\n"
+	  "unsent shop.test\n"
+	  "> m1 agentd.probe" },
 	{ "a first deploy requests it",
 	  { .manifest = SHOP(SITE, ""), .plan = PLAN_WITH("", ROW("web", "0", "start", "m1", "")) },
 	  "enter query\n"

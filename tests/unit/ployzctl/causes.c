@@ -294,8 +294,28 @@ static void test_refusal(const struct refusal *row)
 	timetable_clear(&status.timetable);
 }
 
+/* --- a dead machine */
+
+static void test_failed_schedule(const char *schedule, bool follows)
+{
+	_cleanup_free_ char *found =
+		xasprintf("{'problems':[{'kind':'schedule-failed','object':'%s','what':'effect'},"
+			  "{'kind':'machine-unreachable','object':'m2','what':'cause'}]}",
+			  schedule);
+	_cleanup_(problem_list_freep) struct problem_list *list =
+		decode(&problem_list_schema, found);
+	const struct status status = { .ctl = &(struct ployzctl){ .machine = "m1", .local = "m1" },
+				       .snapshot = &(struct snapshot){} };
+
+	causes_find(&status, list);
+	ok((list->problems[0].cause != nullptr) == follows, "a dead machine %s the failure of %s",
+	   follows ? "explains" : "does not explain", schedule);
+}
+
 int main(void)
 {
+	test_failed_schedule(PROTECT_HEAL, true);
+	test_failed_schedule("report", false);
 	for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)
 		test_refusal(&refusals[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
