@@ -228,6 +228,10 @@ static void note_trust(const struct route_trust *trust, struct problem_list *not
 
 void status_notes(const struct status *status, struct problem_list *notes)
 {
+	for (struct map_item *i = NULL; (i = map_next(&status->keyring.removed, i));)
+		if (!((const struct member *)i->value)->wiped)
+			disclosure_note(&status->keyring, &status->workload.releases, i->key,
+					notes);
 	note_trust(status->snapshot->trust, notes);
 	readiness_crowding(&status->workload, notes);
 	status_offsite_notes(status, notes);
@@ -238,10 +242,6 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	status_abandoned_notes(status, notes);
 	status_restart_notes(status, notes);
 	status_image_notes(status, notes);
-	for (struct map_item *i = NULL; (i = map_next(&status->keyring.removed, i));)
-		if (!((const struct member *)i->value)->wiped)
-			disclosure_note(&status->keyring, &status->workload.releases, i->key,
-					notes);
 	add_planned(status, true, notes);
 	if (status->protection && status->protection->measuring)
 		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),

@@ -117,22 +117,14 @@ size_t status_list_notes(const struct problem_list *notes, bool all)
 
 /* --- doctor */
 
-static bool has_branch(const struct problem_list *problems, const char *branch)
-{
-	for (size_t i = 0; branch && i < problems->n_problems; i++)
-		if (streq(problems->problems[i].branch, branch))
-			return true;
-	return false;
-}
-
-/* With `problems`, the list has their notes. The folded problems of a branch stand for its notes.
- */
+/* With `problems`, the list has their notes. Beside a problem, a terminal gets only one note. */
 static void print_list(const struct status *status, const struct problem_list *list,
 		       const struct problem_list *problems)
 {
 	_cleanup_(groups_clear) struct problem_groups groups = groups_make(list, NULL);
 	const char *prefix = problems ? "note: " : "";
-	const bool json = status->ctl->options.json;
+	const bool json = status->ctl->options.json, brief = screen_is_brief(status->ctl);
+	const size_t most = brief && problems && problems->n_problems ? 1 : SIZE_MAX;
 
 	for (size_t i = 0; json && i < list->n_problems; i++) {
 		json_t *row = codec_encode(&problem_schema, &list->problems[i]);
@@ -141,12 +133,10 @@ static void print_list(const struct status *status, const struct problem_list *l
 			json_object_set_new(row, "note", json_true());
 		session_json_value(row);
 	}
-	for (const struct problem_group *at = groups.items;
-	     !json && at < groups.items + groups.count; at++)
-		if (!screen_is_brief(status->ctl))
-			print_unfolded(status, at, prefix);
-		else if (!problems || !has_branch(problems, at->first->branch))
-			print_folded(status, at, prefix);
+	for (size_t i = 0; !json && i < MIN2(groups.count, most); i++)
+		(brief ? print_folded : print_unfolded)(status, &groups.items[i], prefix);
+	if (!json && groups.count > most)
+		terminal_line(stdout, "note: %zu more, which -v lists", groups.count - most);
 }
 
 void status_print_problems(const struct status *status, const struct problem_list *problems)

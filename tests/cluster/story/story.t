@@ -194,10 +194,10 @@ must ctl branch board trial --host board.example=trial.example --host www.board.
 turn_off m3
 within 60 is_missed || bail 'm3 is not missed'
 shown doctor-trial 1 doctor
-like "$text" '`ployzctl ns rm trial`' 'the step for another branch'
-shown ns-rm-trial 7 ns rm trial
+like "$text" '`ployzctl ns rm trial --volumes`' 'the step for another branch'
+shown ns-rm-trial 7 ns rm trial --volumes --yes
 shown doctor-trial-removed 1 doctor
-unlike "$text" 'branch trial is down|ns rm trial`' '  ends its problem'
+unlike "$text" 'branch trial is down|ns rm trial|gives up that data' '  ends its problem'
 case_result 'every other command succeeds'
 echo "story:$figures"
 done_testing
