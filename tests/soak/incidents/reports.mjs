@@ -78,7 +78,7 @@ async function compare(page) {
 const browser = await launch();
 const page = await browser.newPage();
 const end = Date.now() + LIMIT_MS;
-let result = null;
+let result;
 
 await page.goto((await serve()).url);
 await show(page, '#/');
