@@ -155,10 +155,9 @@ static struct next_step dead_machine_step(const struct status *status, const cha
 
 	if (branches && !offers && !remedies.has_instances) {
 		others = screen_names(branches + 1);
-		return next_step_new("start the machine, or remove branch %s with `ployzctl ns rm "
-				     "%s --volumes`%s%s",
-				     branches[0], branches[0], branches[1] ? ", and likewise " : "",
-				     others);
+		return next_step_new(
+			"start the machine, or remove branch %s with `ployzctl ns rm %s`%s%s",
+			branches[0], branches[0], branches[1] ? ", and likewise " : "", others);
 	}
 	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
 	if (offers)

@@ -22,9 +22,8 @@ static void add_unread(const struct status *status, const char *check, const cha
 
 	if (!error)
 		return;
-	next = status->snapshot->mirror || status->leaderless
-		       ? next_step_new("run `ployzctl quorum show` to check the store")
-		       : next_log(unit);
+	next = status->leaderless ? next_step_new("run `ployzctl quorum show` to check the store")
+				  : next_log(unit);
 	if (str_starts(error, what))
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF(check), next, "%s", error);
 	else
@@ -48,6 +47,8 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	for (char **error = snapshot->errors; error && *error; error++)
 		problem_add(problems, PROBLEM_ENTRY_UNDECODABLE, OBJECT_OF(*error),
 			    next_step_new("its last good entry stays in effect"), "%s", *error);
+	if (snapshot->mirror)
+		return; /* the other checks would only repeat the outage */
 	add_unread(status, "deploys", "cannot read the deploy records", status->records_error,
 		   "store", problems);
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;

@@ -140,7 +140,7 @@ like "$text" 'namespaces (board, team|team, board) are back.*5 volumes have lost
 	'  it ends with what works, what is lost, what is down, and the steps'
 ok '  which is true' get board.example /
 shown doctor-branch 1 doctor
-like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging --volumes`' '  it advises ns rm'
+like "$text" 'start the machine, or remove branch staging with `ployzctl ns rm staging`' '  it advises ns rm'
 unlike "$text" 'machine rm --force' '  and not the removal of the machine'
 like "$text" 'volumes .* lack a standby.* wait .* for schedule protect-standby, or run `ployzctl volume standby --all`' \
 	'  the volumes without a standby share one line, with the time of their repair'
@@ -194,10 +194,10 @@ must ctl branch board trial --host board.example=trial.example --host www.board.
 turn_off m3
 within 60 is_missed || bail 'm3 is not missed'
 shown doctor-trial 1 doctor
-like "$text" '`ployzctl ns rm trial --volumes`' 'the step for another branch'
-shown ns-rm-trial 7 ns rm trial --volumes --yes
+like "$text" '`ployzctl ns rm trial`' 'the step for another branch'
+shown ns-rm-trial 7 ns rm trial
 shown doctor-trial-removed 1 doctor
-unlike "$text" 'branch trial is down|ns rm trial|gives up that data' '  ends its problem'
+unlike "$text" 'branch trial is down|ns rm trial`' '  ends its problem'
 case_result 'every other command succeeds'
 echo "story:$figures"
 done_testing

@@ -67,7 +67,7 @@ for ns in shop blog; do
 	succeeds volume standby $ns --on m2
 	append $ns.test lost
 done
-journal_deploy api <<END
+cat >"$work/api.yaml" <<END
 namespace: api
 services:
   web:
@@ -81,6 +81,7 @@ services:
     placement: {machines: [m2, m3]}
     replicas: 2
 END
+succeeds deploy -f "$work/api.yaml"
 release shop 2 'm2, m3'
 release blog 2 'm2, m3' lost
 has_lines shop.test 'schema1 once1 seed1 one lost schema2 once2 seed2'
