@@ -29,7 +29,7 @@ static uint64_t check_of(const struct record *record, const void *data)
 	return htole64(XXH3_64bits_withSeed(data, le32toh(record->size), seed));
 }
 
-int undo_open_directory(const struct work *work)
+static int open_directory(const struct work *work)
 {
 	_cleanup_free_ char *name = xasprintf(UNDO_DIRECTORY, work->job->name);
 	int fd = -1;
@@ -47,7 +47,7 @@ int undo_create(struct undo_writer *writer, const struct work *work)
 	int fd = -1;
 
 	writer->work = work;
-	writer->directory = undo_open_directory(work);
+	writer->directory = open_directory(work);
 	if (writer->directory < 0)
 		return writer->directory;
 	writer->draft = xasprintf("%s.new", work->job->output);
@@ -212,7 +212,7 @@ static int advance(const struct undoing *undoing, struct undo_reader *reader)
 
 int undoing_open(struct undoing *undoing, const struct work *work)
 {
-	_cleanup_close_ int directory = undo_open_directory(work);
+	_cleanup_close_ int directory = open_directory(work);
 	int r = MIN2(directory, 0);
 
 	*undoing = (struct undoing){ .work = work };

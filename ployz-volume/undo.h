@@ -26,9 +26,6 @@ struct undo_block {
 	size_t size; /* 0: zeros; BLOCK_BYTES: not compressed */
 };
 
-/* Returns the descriptor of the directory with the undo files of the job's volume. */
-int undo_open_directory(const struct work *work);
-
 struct undo_writer {
 	const struct work *work;
 	int directory;

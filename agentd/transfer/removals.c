@@ -134,8 +134,8 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 
 	removal->request = NULL;
 	if (engine_ok(answer) || answer->status == 404) {
-		log_write(record && record->scheduled ? LOG_DEBUG : LOG_INFO, NULL,
-			  "removed engine volume %s", removal->name);
+		log_write(copies_log_level(record), NULL, "removed engine volume %s",
+			  removal->name);
 		sync_deletion(removal);
 	} else if (answer->error == 0 && ++removal->attempts < REMOVAL_ATTEMPTS) {
 		timer_arm(removal->next, REMOVAL_RETRY_USEC);

@@ -22,19 +22,9 @@ static constexpr int64_t EMPTIED_MIN_BYTES = 4 << 20;
 
 static uint64_t age_usec(const struct timeline *timeline, size_t index)
 {
-	const uint64_t now_usec = moment_usec(&timeline->moments[timeline->n_moments - 1]);
+	const uint64_t now_usec = time_or_zero(timeline->moments[timeline->n_moments - 1].taken);
 
-	return now_usec - MIN2(now_usec, moment_usec(&timeline->moments[index]));
-}
-
-/* The others are standbys, and are not thinned. */
-static size_t count_stored(const struct timeline *timeline)
-{
-	size_t count = 0;
-
-	while (count + 1 < timeline->n_moments && timeline->moments[count].undo_bytes)
-		count++;
-	return count;
+	return now_usec - MIN2(now_usec, time_or_zero(timeline->moments[index].taken));
 }
 
 /* A state lasts until the next one, so its end decides how old it is. */
@@ -62,10 +52,10 @@ static bool is_protected(const struct timeline *timeline, size_t index)
 static bool spans_period(const struct timeline *timeline, size_t index, uint64_t period_usec,
 			 uint64_t reach_usec)
 {
-	const uint64_t end_usec = moment_usec(&timeline->moments[index + 1]);
+	const uint64_t end_usec = time_or_zero(timeline->moments[index + 1].taken);
 	const uint64_t last_usec = (MAX2(end_usec, (uint64_t)1) - 1) / period_usec * period_usec;
 
-	return last_usec >= moment_usec(&timeline->moments[index]) &&
+	return last_usec >= time_or_zero(timeline->moments[index].taken) &&
 	       age_usec(timeline, index + 1) + (end_usec - last_usec) <= reach_usec;
 }
 
@@ -82,7 +72,7 @@ static bool is_wanted(const struct timeline *timeline, size_t index)
 static size_t run_length(const struct timeline *timeline, size_t first,
 			 bool (*stays)(const struct timeline *timeline, size_t index))
 {
-	const size_t stored = count_stored(timeline);
+	const size_t stored = timeline_count_stored(timeline);
 	size_t end = first;
 
 	while (end < stored && !stays(timeline, end))
@@ -92,7 +82,7 @@ static size_t run_length(const struct timeline *timeline, size_t first,
 
 struct thinning thinning_by_age(const struct timeline *timeline, bool may_merge)
 {
-	const size_t stored = count_stored(timeline);
+	const size_t stored = timeline_count_stored(timeline);
 	const size_t dropped =
 		MAX2(run_length(timeline, 0, is_wanted), stored - MIN2(stored, MOMENTS_MAX));
 
@@ -134,7 +124,7 @@ static int64_t charged_bytes(const struct timeline *timeline, size_t first, size
 
 int64_t thinning_charged_bytes(const struct timeline *timeline)
 {
-	return charged_bytes(timeline, 0, count_stored(timeline));
+	return charged_bytes(timeline, 0, timeline_count_stored(timeline));
 }
 
 /* Only the oldest moment can be dropped, because the others lead to it. So a protected one stays by
@@ -142,7 +132,7 @@ int64_t thinning_charged_bytes(const struct timeline *timeline)
 struct thinning thinning_for_room(const struct timeline *timeline, enum thinning_cause cause,
 				  bool may_merge)
 {
-	const size_t stored = count_stored(timeline);
+	const size_t stored = timeline_count_stored(timeline);
 
 	if (!stored || (cause == THINNING_BUDGET && !thinning_charged_bytes(timeline)))
 		return (struct thinning){};

@@ -124,9 +124,7 @@ void timelines_load(struct agentd *agentd)
 
 static bool is_recent(const char *time, uint64_t limit_usec)
 {
-	uint64_t usec = 0;
-
-	return time && time_parse(time, &usec) == 0 && time_now_usec() < usec + limit_usec;
+	return time_now_usec() < time_or_zero(time) + limit_usec;
 }
 
 void timelines_save(struct kept_timeline *kept)

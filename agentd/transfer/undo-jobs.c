@@ -83,22 +83,12 @@ int64_t undo_jobs_spare_bytes(const struct agentd *agentd)
 
 /* --- making */
 
-/* Returns the index of the oldest moment that lacks its undo file, or that of the newest. */
-static size_t first_unmade(const struct timeline *timeline)
-{
-	size_t index = 0;
-
-	while (index + 1 < timeline->n_moments && timeline->moments[index].undo_bytes)
-		index++;
-	return index;
-}
-
 /* A job that fails is repeated for a while, unless its file has no room. Then the older states are
  * given up, because each refresh would otherwise leave one more standby. */
 static void on_made(const struct volume_step *step, void *userdata)
 {
 	struct kept_timeline *kept = userdata;
-	const size_t index = first_unmade(kept->timeline);
+	const size_t index = timeline_count_stored(kept->timeline);
 
 	if (step->state == VOLUME_STEP_RUNNING)
 		return;
@@ -133,7 +123,8 @@ static const struct engine_volume *volume_of(const struct kept_timeline *kept,
 
 static void start_making(struct kept_timeline *kept, const struct map *volumes)
 {
-	const struct moment *older = &kept->timeline->moments[first_unmade(kept->timeline)];
+	const struct moment *older =
+		&kept->timeline->moments[timeline_count_stored(kept->timeline)];
 	const struct moment *newer = older + 1;
 	const struct engine_volume *from = volume_of(kept, volumes, newer);
 	const struct engine_volume *to = volume_of(kept, volumes, older);
@@ -174,7 +165,7 @@ static void make(struct kept_timeline *kept)
 {
 	const size_t count = kept->timeline->n_moments;
 
-	if (first_unmade(kept->timeline) + 1 >= count || kept->inventory || kept->making ||
+	if (timeline_count_stored(kept->timeline) + 1 >= count || kept->inventory || kept->making ||
 	    (kept->thinning && !kept->target) || boot_now_usec() < kept->remake_usec)
 		return;
 	if (undo_jobs_budget_bytes(kept->agentd))
@@ -189,7 +180,7 @@ static void resume_trim(struct kept_timeline *kept)
 	const struct volume_order *trim = kept->trim;
 	_cleanup_(volume_order_freep) struct volume_order *ended = nullptr;
 
-	if (!trim || first_unmade(kept->timeline) + 1 < kept->timeline->n_moments)
+	if (!trim || timeline_count_stored(kept->timeline) + 1 < kept->timeline->n_moments)
 		return;
 	if (!locks_held(locks_get(&kept->agentd->locks, trim->command.ns), trim->command.deploy,
 			boot_now_usec())) {

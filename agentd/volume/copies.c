@@ -189,10 +189,9 @@ static int write_record(const struct copies *copies, const struct copy_record *r
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }
 
-/* A schedule may replace a standby twice a minute. */
-static int level_of(const struct copy_record *record)
+int copies_log_level(const struct copy_record *record)
 {
-	return record->scheduled ? LOG_DEBUG : LOG_INFO;
+	return record && record->scheduled ? LOG_DEBUG : LOG_INFO;
 }
 
 /* Takes ownership of `record`. */
@@ -208,7 +207,7 @@ static int save(struct copies *copies, struct copy_record *record)
 		record_free(record);
 		return r;
 	}
-	log_write(level_of(record), NULL, "copy %lld of volume %s/%s is %s",
+	log_write(copies_log_level(record), NULL, "copy %lld of volume %s/%s is %s",
 		  (long long)copy->generation, copy->ns, copy->volume,
 		  copy_state_names[copy->state]);
 	record_free(map_put(&copies->map, name, record));
@@ -227,7 +226,7 @@ int copies_drop(struct copies *copies, const char *ns, const char *volume, int64
 	if (directory < 0 || (unlinkat(directory, name, 0) < 0 && errno != ENOENT) ||
 	    fsync(directory) < 0)
 		return log_errno(LOG_ERR, -errno, "cannot remove %s/%s", copies->directory, name);
-	log_write(level_of(map_get(&copies->map, name)), NULL,
+	log_write(copies_log_level(map_get(&copies->map, name)), NULL,
 		  "copy %lld of volume %s/%s is live or removed", (long long)generation, ns,
 		  volume);
 	record_free(map_remove(&copies->map, name));
@@ -403,10 +402,9 @@ int copies_hold(struct copies *copies, const struct copy_record *standby, int64_
 int copies_renew(struct copies *copies, const struct copy_record *standby, uint64_t usec)
 {
 	struct capture *capture = standby->copy.capture;
-	uint64_t taken_usec = 0;
 
 	usec = MIN2(usec, time_now_usec());
-	if (capture->taken && time_parse(capture->taken, &taken_usec) == 0 && usec <= taken_usec)
+	if (usec <= time_or_zero(capture->taken))
 		return 0;
 	free(capture->taken);
 	capture->taken = time_format(usec);

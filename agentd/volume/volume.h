@@ -116,6 +116,8 @@ int copies_hold(struct copies *copies, const struct copy_record *standby, int64_
  * Its record stays valid. */
 [[nodiscard]] int copies_renew(struct copies *copies, const struct copy_record *standby,
 			       uint64_t usec);
+/* A schedule may replace a standby twice a minute, so its copies log less. `record` may be NULL. */
+int copies_log_level(const struct copy_record *record);
 /* Returns the disk space of the superseded standbys. */
 int64_t copies_superseded_bytes(const struct copies *copies);
 int64_t copies_superseded_inodes(const struct copies *copies);

@@ -359,6 +359,13 @@ int time_parse(const char *s, uint64_t *ret_usec)
 	return 0;
 }
 
+uint64_t time_or_zero(const char *s)
+{
+	uint64_t usec = 0;
+
+	return time_parse(s, &usec) == 0 ? usec : 0;
+}
+
 char *id_new(void)
 {
 	static const char digits32[] = "abcdefghijklmnopqrstuvwxyz234567";

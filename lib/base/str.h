@@ -67,6 +67,8 @@ char *str_quote(const char *s);
  * time_parse() reads it back and returns 0 or -EINVAL. */
 char *time_format(uint64_t realtime_usec);
 int time_parse(const char *s, uint64_t *ret_usec);
+/* Like time_parse(), but returns the time, or 0 if `s` is NULL or not a time. */
+uint64_t time_or_zero(const char *s);
 
 /* Returns a random id of 12 characters from [a-z2-7], starting with a letter. The caller owns
  * it. */

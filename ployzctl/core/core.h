@@ -290,7 +290,6 @@ void table_clear(struct table *table);
  * a timestamp. The age is negative if `since` is further ahead than two clocks may differ. The
  * caller owns the result. */
 char *age_of(const char *since, uint64_t now_usec);
-uint64_t stamp_usec(const char *time); /* 0 if `time` is NULL or not a timestamp */
 
 /* --- input.c: the int functions read standard input for `-`, and nothing for a NULL path. They
  * return 0, or an exit code after printing an error. */

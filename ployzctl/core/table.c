@@ -164,13 +164,6 @@ void table_clear(struct table *table)
 	*table = (struct table){ 0 };
 }
 
-uint64_t stamp_usec(const char *time)
-{
-	uint64_t usec = 0;
-
-	return time && time_parse(time, &usec) == 0 ? usec : 0;
-}
-
 char *age_of(const char *since, uint64_t now_usec)
 {
 	_cleanup_free_ char *ahead = NULL;

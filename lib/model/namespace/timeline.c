@@ -49,9 +49,11 @@ const struct moment *timeline_find(const struct timeline *timeline, int64_t gene
 	return nullptr;
 }
 
-uint64_t moment_usec(const struct moment *moment)
+size_t timeline_count_stored(const struct timeline *timeline)
 {
-	uint64_t usec = 0;
+	size_t count = 0;
 
-	return moment->taken && time_parse(moment->taken, &usec) == 0 ? usec : 0;
+	while (count + 1 < timeline->n_moments && timeline->moments[count].undo_bytes)
+		count++;
+	return count;
 }

@@ -32,7 +32,7 @@ DEFINE_MODEL(timeline);
 
 /* Returns the moment (borrowed) of this generation, or NULL. `timeline` may be NULL. */
 const struct moment *timeline_find(const struct timeline *timeline, int64_t generation);
-/* Returns the time of the wall clock, or 0 if the moment has none. */
-uint64_t moment_usec(const struct moment *moment);
+/* Counts the oldest moments that have undo files. The result is the index of the first without. */
+size_t timeline_count_stored(const struct timeline *timeline);
 
 #endif

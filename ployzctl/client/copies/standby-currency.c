@@ -16,12 +16,11 @@ static bool is_current(const struct inventory_item *standby, const struct invent
 		       uint64_t now_usec)
 {
 	const struct capture *capture = standby->copy->capture;
-	uint64_t made_usec = 0;
+	const uint64_t made_usec = time_or_zero(standby->copy->since);
 
 	return stamp_matches(standby->copy, live->copy->stamp) &&
 	       capture->source == live->generation && capture->revision == live->head->revision &&
-	       time_parse(standby->copy->since ?: "", &made_usec) == 0 && made_usec <= now_usec &&
-	       now_usec - made_usec < REFRESH_USEC;
+	       made_usec && made_usec <= now_usec && now_usec - made_usec < REFRESH_USEC;
 }
 
 const struct inventory_item *standby_if_current(const struct inventory *inventory,

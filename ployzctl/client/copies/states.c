@@ -60,8 +60,8 @@ static void add_moments(struct listing *listing, const char *machine)
 			add(listing,
 			    (struct volume_state){ .item = standby,
 						   .moment = moment,
-						   .first_usec = moment_usec(moment),
-						   .last_usec = stamp_usec(
+						   .first_usec = time_or_zero(moment->taken),
+						   .last_usec = time_or_zero(
 							   moment->undo_bytes
 								   ? moment->until
 								   : standby->copy->capture->taken),
@@ -85,7 +85,7 @@ static void add_snapshot(struct listing *listing, const struct inventory_item *i
 	    timeline_find(timeline_on(listing, item->machine), item->generation))
 		return;
 	add(listing, (struct volume_state){ .item = item,
-					    .first_usec = stamp_usec(capture->taken),
+					    .first_usec = time_or_zero(capture->taken),
 					    .epoch = ancestry_epoch(item->copy),
 					    .revision = capture->revision });
 }
@@ -152,6 +152,17 @@ bool states_share_instant(const struct volume_state *states, size_t count)
 	return first_usec <= last_usec;
 }
 
+const char *states_remark(const struct volume_state *state)
+{
+	if (state->is_discarded)
+		return "has writes that were discarded later";
+	if (!state->moment)
+		return state->item->copy->capture->name;
+	if (state->moment->precedes_emptying)
+		return "before most data was deleted";
+	return state->moment->precedes_migration ? "before a migration" : nullptr;
+}
+
 json_t *states_json(const struct inventory *inventory, const char *volume)
 {
 	size_t count = 0;
@@ -165,14 +176,15 @@ json_t *states_json(const struct inventory *inventory, const char *volume)
 
 		json_array_append_new(
 			list,
-			json_pack("{s:s, s:s, s:I, s:s, s:s*, s:I, s:b, s:b, s:b}", "at", first,
-				  "until", last, "revision", (json_int_t)state->revision, "machine",
-				  state->item->machine, "snapshot",
+			json_pack("{s:s, s:s, s:I, s:s, s:s*, s:I, s:b, s:b, s:b, s:s*}", "at",
+				  first, "until", last, "revision", (json_int_t)state->revision,
+				  "machine", state->item->machine, "snapshot",
 				  moment ? nullptr : state->item->copy->capture->name,
 				  "stored_bytes", (json_int_t)(moment ? moment->undo_bytes : 0),
 				  "discarded", state->is_discarded, "precedes_migration",
 				  moment && moment->precedes_migration, "precedes_emptying",
-				  moment && moment->precedes_emptying));
+				  moment && moment->precedes_emptying, "remark",
+				  states_remark(state)));
 	}
 	return list;
 }

@@ -31,6 +31,8 @@ const struct volume_state *states_choose(const struct volume_state *states, size
 uint64_t states_time_usec(const struct volume_state *state, uint64_t at_usec);
 /* Whether all volumes had their states at one time. */
 bool states_share_instant(const struct volume_state *states, size_t count);
+/* Returns what distinguishes the state from an ordinary one, or NULL. */
+const char *states_remark(const struct volume_state *state);
 /* Returns states_list() as `volume show` prints it. */
 json_t *states_json(const struct inventory *inventory, const char *volume);
 

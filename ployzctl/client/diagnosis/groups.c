@@ -176,6 +176,9 @@ static void fold_branch(struct problem_group *group)
 	else if (problem_kind_of(root) == PROBLEM_MACHINE_UNREACHABLE)
 		group->heading = xasprintf("branch %s is down: machine %s does not answer", branch,
 					   root->object);
+	else if (problem_kind_of(root) == PROBLEM_VOLUME_LOST)
+		group->heading =
+			xasprintf("branch %s is down: volume %s is lost", branch, root->object);
 	else
 		group->heading = xasprintf("branch %s is down: %s", branch, root->what);
 	for (struct group_member *at = group->members + 1; at < group->members + group->count; at++)

@@ -34,7 +34,7 @@ static int64_t protected_since_s(const struct status *status)
 {
 	if (status->offsite && status->offsite->since_s)
 		return MAX2(status->offsite->completed_s, status->offsite->since_s);
-	return (int64_t)(stamp_usec(status_offsite_settings(status)->since) / 1000000);
+	return (int64_t)(time_or_zero(status_offsite_settings(status)->since) / 1000000);
 }
 
 static struct next_step overdue_step(const struct timetable_row *row)

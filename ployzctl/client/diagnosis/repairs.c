@@ -14,10 +14,10 @@ static bool has_tried(const struct snapshot *snapshot, const struct head *head,
 		      const struct timetable_row *row)
 {
 	const struct schedule_run *run = status_ended_run(timetable_state(row));
-	uint64_t changed_usec = stamp_usec(head->at);
+	uint64_t changed_usec = time_or_zero(head->at);
 
 	for (size_t i = 0; i < snapshot->n_members; i++)
-		changed_usec = MAX2(changed_usec, stamp_usec(snapshot->members[i]->since));
+		changed_usec = MAX2(changed_usec, time_or_zero(snapshot->members[i]->since));
 	return run &&
 	       run->due_s > (int64_t)(changed_usec / 1'000'000) +
 				    (protection_is_routine(timetable_schedule(row)) ? TURNS_S : 0);

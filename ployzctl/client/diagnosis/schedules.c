@@ -240,7 +240,8 @@ static int64_t refreshed_s(const struct workload *workload, const struct refresh
 		    ancestry_is_standby(volume, standby->copy) &&
 		    !streq(standby->machine, volume->machine) &&
 		    (!refresh->machine || streq(standby->machine, refresh->machine)))
-			newest_usec = MAX2(newest_usec, stamp_usec(standby->copy->capture->taken));
+			newest_usec =
+				MAX2(newest_usec, time_or_zero(standby->copy->capture->taken));
 	}
 	return (int64_t)(newest_usec / 1000000);
 }

@@ -108,7 +108,7 @@ static void print_lost(const struct result *result)
 			continue;
 		}
 		count++;
-		oldest_usec = MIN2(oldest_usec, stamp_usec(volume->taken));
+		oldest_usec = MIN2(oldest_usec, time_or_zero(volume->taken));
 	}
 	phrase = screen_phrase("volume", "volumes", empty);
 	time = oldest_usec ? status_due_text((int64_t)(oldest_usec / 1000000))

@@ -118,7 +118,7 @@ static bool is_forgotten(const struct listed_backup *backup, const struct listed
 		return false;
 	if (end && (backup->number <= end->number || strv_contains(backup->link.others, end->id)))
 		return false;
-	return backup->began_s < (int64_t)(stamp_usec(origin->generation_since) / 1000000);
+	return backup->began_s < (int64_t)(time_or_zero(origin->generation_since) / 1000000);
 }
 
 void chain_judge(struct backup_list *list, const struct chain_reader *reader)

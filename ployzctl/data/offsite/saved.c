@@ -13,7 +13,7 @@ static void add_copy(struct offsite_saved *row, char *volume, struct offsite_cop
  * even if the clock of the snapshot's machine is behind. */
 int64_t saved_instant(const struct catalogue *catalogue, const struct saved_namespace *saved)
 {
-	return MAX2(catalogue->began_s, (int64_t)(stamp_usec(saved->taken) / 1000000));
+	return MAX2(catalogue->began_s, (int64_t)(time_or_zero(saved->taken) / 1000000));
 }
 
 static void add_copies(const struct offsite_state *state, const struct catalogue *catalogue,

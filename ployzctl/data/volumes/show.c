@@ -165,17 +165,6 @@ static void print_captures(const struct inventory *inventory)
 	}
 }
 
-static const char *remark_of(const struct volume_state *state)
-{
-	if (state->is_discarded)
-		return "has writes that were discarded later";
-	if (!state->moment)
-		return state->item->copy->capture->name;
-	if (state->moment->precedes_emptying)
-		return "before most data was deleted";
-	return state->moment->precedes_migration ? "before a migration" : NULL;
-}
-
 static void print_states(const struct inventory *inventory, const char *ns, const char *volume)
 {
 	const char *const heading[] = { "STATE-OF", "UNCHANGED-UNTIL", "REVISION",
@@ -194,7 +183,7 @@ static void print_states(const struct inventory *inventory, const char *ns, cons
 
 		has_moment |= state->moment != NULL;
 		table_row(&table, first, last, NUMBER_TEXT(state->revision), state->item->machine,
-			  remark_of(state));
+			  states_remark(state));
 	}
 	if (!has_moment)
 		return;

@@ -136,13 +136,12 @@ static void add_refresh(struct routine *routine, const struct standby_sites *sit
 
 	for (const struct standby_site *site = sites->items; site < sites->items + sites->count;
 	     site++) {
-		uint64_t usec = 0;
+		const uint64_t usec = time_or_zero(site->taken);
 
 		if (!streq(pairs_get(chosen, site->volume), machine) ||
 		    (!site->taken && first_waits))
 			continue;
-		if (!site->taken || time_parse(site->taken, &usec) < 0)
-			routine->has_first_copy = true;
+		routine->has_first_copy |= !usec;
 		has_changed |= !is_current(routine, site->ns, site->volume);
 		refresh.oldest_usec = MIN2(refresh.oldest_usec, usec);
 		strv_push(&refresh.capture.volumes, xstrdup(site->volume));

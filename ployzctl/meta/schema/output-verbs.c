@@ -104,7 +104,8 @@ OBJECT(deleted, HAS("deleted", STRUCT, OF(copy_output)));
 OBJECT(move, HAS_ALL(volume_move_schema), HAS("outcome", STRING));
 OBJECT(state, HAS("at", STRING), HAS("until", STRING), HAS("revision", INT), HAS("machine", NAME),
        MAY_HAVE("snapshot", STRING), HAS("stored_bytes", INT), HAS("discarded", BOOL),
-       HAS("precedes_migration", BOOL), HAS("precedes_emptying", BOOL));
+       HAS("precedes_migration", BOOL), HAS("precedes_emptying", BOOL),
+       MAY_HAVE("remark", STRING));
 OBJECT(volume, HAS("namespace", NAME), HAS("volume", NAME), HAS("copies", LIST, OF(copy_output)),
        HAS("moves", LIST, OF(move_output)), HAS("states", LIST, OF(state_output)));
 OBJECT(planned_move, HAS("volume", NAME), HAS("from", NAME), HAS("to", NAME), HAS("bytes", INT),

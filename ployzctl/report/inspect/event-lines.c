@@ -472,7 +472,7 @@ static char *about_of(const struct kind *kind, const void *object, const char *a
 	return xstrdup(kind->about ? kind->about : b ? b : a);
 }
 
-void event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
+bool event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
 		 char ***ret_lines)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -483,6 +483,7 @@ void event_lines(struct event_memory *memory, const struct stream_entry *entry, 
 		const struct codec_schema *schema = subjects[kind->subject].request;
 		_cleanup_free_ char *a = NULL, *b = NULL;
 		void *object = NULL;
+		bool is_routine = false;
 
 		if (!subject_match(kind->subject, entry->subject, &a, &b))
 			continue;
@@ -494,18 +495,11 @@ void event_lines(struct event_memory *memory, const struct stream_entry *entry, 
 		else
 			object_lines(memory, kind->subject, entry->subject, a, object, ret_lines);
 		*ret_about = about_of(kind, object, a, b);
+		is_routine = object && schema == &head_schema && ((struct head *)object)->routine;
 		codec_destroy(schema, object);
-		return;
+		return !is_routine;
 	}
 	*ret_about = xstrdup("-");
 	strv_push(ret_lines, xasprintf("%s: unknown subject", entry->subject));
-}
-
-bool event_is_routine(const struct stream_entry *entry)
-{
-	_cleanup_(head_freep) struct head *head = nullptr;
-
-	return subject_match(SUBJECT_NAMESPACE, entry->subject, nullptr, nullptr) &&
-	       head_decode(entry->subject, entry->data, entry->size, &head, nullptr) >= 0 &&
-	       head->routine;
+	return true;
 }

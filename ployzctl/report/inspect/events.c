@@ -170,8 +170,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	bool intent = source == &events->sources[0];
 	_cleanup_free_ char *about = NULL;
 	_cleanup_(strv_freep) char **lines = NULL, **shown = NULL;
+	const bool is_shown = event_lines(&events->memory, entry, &about, &lines);
 
-	event_lines(&events->memory, entry, &about, &lines);
 	if (intent && (int64_t)entry->sequence < events->from_sequence)
 		return;
 	if (intent && !events->since_usec)
@@ -179,7 +179,7 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	if (events->ns && !streq(events->ns, about))
 		return;
 	events->found = true;
-	if (entry->time_usec < events->from_usec || event_is_routine(entry))
+	if (entry->time_usec < events->from_usec || !is_shown)
 		return;
 	if (events->ctl->options.json)
 		shown = entry_json(source, entry);

@@ -97,13 +97,11 @@ struct event_memory {
 	struct map facts; /* maps a subject to its struct instances */
 	struct map moves; /* maps a deploy to the lines that its commit adds */
 };
-/* Whether the entry opens or closes one of the frequent refreshes, which are no events. */
-bool event_is_routine(const struct stream_entry *entry);
 void event_memory_clear(struct event_memory *memory);
 /* Returns one line for each change in the entry, or an error line if the entry cannot be decoded.
  * *ret_about is the namespace concerned, or a category such as "machine" or "region". The caller
- * owns both results. */
-void event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
+ * owns both results. Returns false for an entry of a routine refresh, which is not shown. */
+bool event_lines(struct event_memory *memory, const struct stream_entry *entry, char **ret_about,
 		 char ***ret_lines);
 
 /* --- events.c */

@@ -150,7 +150,7 @@ static void add_failures(struct overview *overview, const struct status *status)
 		at = snapshot_head(status->snapshot, record->ns);
 		superseded = map_get(&committed, record->ns) != NULL;
 		last = !map_put(&failed, record->ns, record) && !superseded;
-		if (stamp_usec(record->at) + RECENT_USEC > status->now_usec ||
+		if (time_or_zero(record->at) + RECENT_USEC > status->now_usec ||
 		    (last && at && !head_is_empty(at->head)))
 			add_failure(overview, record, superseded, last);
 	}

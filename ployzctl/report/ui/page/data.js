@@ -4,7 +4,7 @@ import { CLOCK_MS, counted, now, span } from './format.js';
 import { badge, command, empty, folded, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Child } from './dom.js' */
-/** @import { Address, Cluster, Copy, EarlierState, State, Topics, View, Volume } from './model.js' */
+/** @import { Address, Cluster, Copy, State, Topics, View, Volume } from './model.js' */
 
 const OLD_COPY_MS = 26 * 3600 * 1000; // a nightly copy is younger
 const STATES_SHOWN = 8;
@@ -132,21 +132,13 @@ function branches({ heads, nameOf }) {
 	return h('div', { class: 'card padded' }, h('ul', { class: 'tree' }, [...roots, ...sources].map(node)));
 }
 
-/** @param {EarlierState} state */
-function remark(state) {
-	if (state.discarded) return 'has writes that a restore or a failover has discarded';
-	if (state.precedes_emptying) return 'before most data was deleted';
-	if (state.precedes_migration) return 'before a migration';
-	return state.snapshot && `snapshot ${state.snapshot}`;
-}
-
 /** @param {Cluster} cluster @param {string} namespace @param {string} name */
 function stateTable(cluster, namespace, name) {
 	return loaded(cluster, topic('states', namespace, name), states => !states.length ? empty('No earlier state is kept.')
 		: folded(states.toReversed(), STATES_SHOWN, shown => table(['State of', 'Revision', 'Machine', 'Remark', 'To open it'], shown.map(state => ({
 			key: `${state.at} ${state.machine}`,
 			cells: [[new Date(state.at).toLocaleString(undefined, { timeZoneName: 'short' }), ' ', muted('(', time(state.at), ')')], `${state.revision}`,
-				cluster.nameOf(state.machine), remark(state), command(`ployzctl branch ${namespace} earlier --at ${state.at}`)],
+				cluster.nameOf(state.machine), state.remark, command(`ployzctl branch ${namespace} earlier --at ${state.at}`)],
 		})))));
 }
 

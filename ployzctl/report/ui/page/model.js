@@ -40,8 +40,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ part: string, field: string | null, hidden: boolean, from?: string, to?: string }} Difference
  * @typedef {{ revision: number, verb?: string, deploy?: string, operator?: string, why?: string, at?: string }} Revision
  * @typedef {{ what: string, outcome: string, figures?: string, proof?: string, deploy?: string, operator?: string, at?: string }} Move
- * @typedef {{ at: string, until: string, revision: number, machine: string, snapshot?: string, discarded: boolean,
- *   precedes_migration: boolean, precedes_emptying: boolean }} EarlierState
+ * @typedef {{ at: string, until: string, revision: number, machine: string, remark?: string }} EarlierState
  * @typedef {[ageMs: number, requests: number, errors: number, slow: number]} Point
  * @typedef {{ point_ms: number, routes: { keys: string[], points: Point[] }[], errors: string[] }} Traffic
  * @typedef {{ machines: string[], changes: boolean, complete: boolean, commands?: string[],
