@@ -112,7 +112,7 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 	if (failure)
 		fail(search, failure);
 	else
-		inquiry_list_copies(&search->inquiry, &(struct volume_list){ .ns = NULL },
+		inquiry_list_copies(&search->inquiry, &(struct volume_list){ .timelines = true },
 				    LISTING_USEC);
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/str.h"
 #include "lib/model/namespace/image.h"
 #include "lib/model/namespace/operations.h"
+#include "lib/model/namespace/timeline.h"
 
 #define WAIT_S 3600
 #define LOCALHOST "localhost/"
@@ -94,6 +95,14 @@ bool namespace_is_removed(const struct head *head, const struct cluster_copies *
 	return true;
 }
 
+/* A timeline has at most three such states, so their images have a bound. */
+static void add_migrations(struct need_walk *walk, const struct timeline *timeline)
+{
+	for (size_t i = 0; streq(timeline->ns, walk->head->ns) && i < timeline->n_moments; i++)
+		if (timeline->moments[i].precedes_migration)
+			*array_add(walk->copied, walk->n_copied) = timeline->moments[i].revision;
+}
+
 static void add_copies(struct need_walk *walk, const struct machine_copies *machine)
 {
 	const struct volume_listed *listed = machine->listed;
@@ -105,6 +114,8 @@ static void add_copies(struct need_walk *walk, const struct machine_copies *mach
 		if (listed->copies[i].capture && streq(listed->copies[i].ns, walk->head->ns))
 			*array_add(walk->copied, walk->n_copied) =
 				listed->copies[i].capture->revision;
+	for (size_t i = 0; listed && i < listed->n_timelines; i++)
+		add_migrations(walk, &listed->timelines[i]);
 }
 
 /* --- revisions */

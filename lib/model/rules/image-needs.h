@@ -38,7 +38,7 @@ struct need_walk {
 	int64_t keep;	 /* as in struct image_needs_request */
 	int64_t left;	 /* revisions that are still needed for rollbacks */
 	bool needs_all;	 /* it is not known which ones are needed */
-	int64_t *copied; /* the revisions of the snapshots and the standbys */
+	int64_t *copied; /* the revisions of snapshots, standbys and states before migrations */
 	size_t n_copied;
 };
 /* Borrows `head`, and adds the ids of its services to `needs`. */

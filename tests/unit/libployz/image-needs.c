@@ -2,6 +2,7 @@
 #define BLOCKS_GUARDED
 #include "tests/lib/blocks.h"
 
+#include "lib/model/namespace/timeline.h"
 #include "lib/model/rules/image-needs.h"
 #include "tests/lib/parsed.h"
 #include "tests/lib/words.h"
@@ -20,6 +21,8 @@ struct scene {
 	struct open_deploy open;
 	struct volume_copy copies[COPIES_MAX];
 	struct capture captures[COPIES_MAX];
+	struct moment moments[2];
+	struct timeline timeline;
 	struct volume_listed listed[2];
 	struct machine_copies machines[2];
 	struct cluster_copies cluster;
@@ -72,6 +75,19 @@ static void add_copies(struct scene *scene, const char *text)
 	}
 }
 
+/* m2 has a state of revision 1, and one of the revision that precedes a migration. */
+static void add_timeline(struct scene *scene, const char *text)
+{
+	scene->moments[0].revision = 1;
+	scene->moments[1] = (struct moment){ .revision = strtoll(text, nullptr, 10),
+					     .precedes_migration = true };
+	scene->timeline = (struct timeline){ .ns = strstr(text, "blog") ? "blog" : "shop",
+					     .moments = scene->moments,
+					     .n_moments = 2 };
+	scene->listed[1].timelines = &scene->timeline;
+	scene->listed[1].n_timelines = 1;
+}
+
 static void scene_parse(struct scene *scene, const struct words *options)
 {
 	const char *letters = options->text;
@@ -84,6 +100,8 @@ static void scene_parse(struct scene *scene, const struct words *options)
 				 .standbys = { word(options, "standby") } };
 	add_revisions(scene, letters);
 	add_copies(scene, word(options, "copies"));
+	if (word(options, "migrated"))
+		add_timeline(scene, word(options, "migrated"));
 	last = scene->count ? scene->count - 1 : 0;
 	scene->volume.standbys = scene->standbys;
 	scene->head = (struct head){
@@ -220,6 +238,10 @@ static const struct row walks[] = {
 	  "current=6,5 earlier=4 reads=3" },
 	{ "but not that of another namespace", { "dddddd copies=2blog" }, LAST_THREE },
 	{ "nor a live copy", { "dddddd copies=live" }, LAST_THREE },
+	{ "the state before a migration needs its revision, unlike other states",
+	  { "dddddd migrated=2" },
+	  "current=6,2 earlier=5,4 reads=4" },
+	{ "but not that of another namespace", { "dddddd migrated=2blog" }, LAST_THREE },
 	{ "an omitted revision has the images of the one before it",
 	  { "dd-dddd copies=3" },
 	  "current=7,2 earlier=6,5 reads=4" },
