@@ -1,6 +1,8 @@
 /* Keeps the position of each deploy record, and selects those that a check must read (pure). */
 #include "leased/record-table.h"
 
+#include "lib/model/namespace/operations.h"
+
 /* A settled record is replaced only soon after it was written: by a repeated write, or by an
  * executor that has lost its lease. A replacement after more rows than these is counted twice. */
 #define REPLACED_ROWS 256
@@ -10,6 +12,11 @@ struct settled_totals {
 	char *ns;
 	int64_t counts[PHASES];
 	char *last_at[PHASES];
+	/* Goes by the epoch, because a clean-up writes the record of an earlier deploy again. */
+	struct last_release {
+		int64_t sequence, epoch;
+		bool failed;
+	} release;
 };
 
 struct settled_row {
@@ -90,6 +97,9 @@ static void add_settled(struct record_table *table, const struct deploy *record,
 	totals->counts[phase]++;
 	free(totals->last_at[phase]);
 	totals->last_at[phase] = xstrdup(record->at);
+	if (operation_is_release(record->verb) && record->epoch >= totals->release.epoch)
+		totals->release =
+			(struct last_release){ sequence, record->epoch, deploy_has_failed(record) };
 	*array_add(table->rows, table->n_rows) =
 		(struct settled_row){ sequence, subject_hash, totals, phase, record->changed };
 	for (char **id = record->supersedes; phase == DEPLOY_DONE && id && *id; id++) {
@@ -143,12 +153,13 @@ static void list(struct record_index *index, int64_t sequence)
 }
 
 /* Beyond the last commits and failures, a namespace keeps a failure that no commit has followed.
- * The very last record shows that a namespace without either exists. */
+ * The last release shows whether a failure is superseded. The very last record shows that a
+ * namespace without either exists. */
 static void select_history(const struct record_table *table, const char *ns,
 			   struct record_index *index)
 {
 	const struct settled_totals *only = ns ? map_get(&table->namespaces, ns) : NULL;
-	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT, followed = MAP_INIT;
 	size_t commits = 0, failures = 0, others = 0;
 
 	for (size_t i = table->n_rows; i-- > 0;) {
@@ -168,6 +179,9 @@ static void select_history(const struct record_table *table, const char *ns,
 			wanted = others++ == 0;
 		if (wanted)
 			list(index, row->sequence);
+		if (wanted && failed && row->totals->release.sequence > row->sequence &&
+		    !map_put(&followed, row->totals->ns, row->totals))
+			list(index, row->totals->release.sequence);
 	}
 }
 
@@ -194,6 +208,12 @@ void record_table_select(const struct record_table *table,
 	}
 	if (request->history)
 		select_history(table, request->ns, index);
-	for (struct map_item *i = NULL; request->counts && (i = map_next(&table->namespaces, i));)
-		add_counts(i->value, index);
+	for (struct map_item *i = NULL; (i = map_next(&table->namespaces, i));) {
+		const struct settled_totals *totals = i->value;
+
+		if (request->releases && totals->release.failed)
+			list(index, totals->release.sequence);
+		if (request->counts)
+			add_counts(totals, index);
+	}
 }

@@ -180,7 +180,7 @@ static void log_phase(const struct rollout *r)
 					 .deploy = r->request->deploy,
 					 .message_id = MESSAGE_PHASE,
 					 .epoch = (uint64_t)r->record->epoch };
-	bool failed = r->record->phase == DEPLOY_FAILED || r->record->phase == DEPLOY_REFUSED;
+	const bool failed = deploy_has_failed(r->record);
 	const char *who = failed ? r->record->operator_ : NULL;
 
 	log_write(failed && !r->yielded ? LOG_INFO : level_of(r), &about,
@@ -276,6 +276,7 @@ struct record_closing {
 	LIST_ENTRY(record_closing) link;
 	char *deploy, *note;
 	enum deploy_phase phase;
+	int64_t revision; /* that the log has of the deploy; 0: none */
 	struct bus_request *request;
 };
 
@@ -323,6 +324,11 @@ static void change(struct record_closing *closing, struct deploy *record)
 		record->n_left = 0;
 		deploy_clear_effects(record);
 	}
+	/* An executor that has stopped or lost the store has not recorded its commit. */
+	if (closing->revision) {
+		record->revision = closing->revision;
+		record->changed = true;
+	}
 	change->phase = record->phase;
 	change->at = xstrdup(record->at);
 	change->machine = xstrdup(closing->execution->leased->machine);
@@ -366,6 +372,7 @@ void record_close(struct execution *execution, const char *deploy, enum deploy_p
 	closing->deploy = xstrdup(deploy);
 	closing->note = xstrdup(note);
 	closing->phase = phase;
+	closing->revision = head_revision_of(execution->rollout->base, deploy);
 	LIST_INSERT_HEAD(&execution->closings, closing, link);
 	stream_last(execution->leased->daemon->bus, STORE_DOMAIN, STREAM_STATUS, subject,
 		    CAS_STORE_USEC, on_record, closing, &closing->request);

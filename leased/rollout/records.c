@@ -19,8 +19,7 @@ bool record_is_pending(const struct deploy *record)
 
 bool record_is_void(const struct deploy *record)
 {
-	return !record->sequence &&
-	       (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED);
+	return !record->sequence && deploy_has_failed(record);
 }
 
 /* If the list of leftover instances was recorded before the commit, it lacks the instances that the

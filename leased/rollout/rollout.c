@@ -58,6 +58,7 @@ static void change_phase(struct rollout *r, enum deploy_phase phase, const char 
 	r->record->phase = (int)phase;
 	effects_update(r, phase);
 	starts_update(r);
+	differences_update(r);
 	change->phase = (int)phase;
 	change->at = xstrdup(r->record->at);
 	change->machine = xstrdup(r->self);

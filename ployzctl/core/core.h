@@ -102,7 +102,10 @@ struct ployzctl {
 	bool signalled;	       /* SIGINT or SIGTERM was received */
 	loop_fn interrupted;   /* handler of SIGINT and SIGTERM; NULL: the session ends */
 	void *interrupted_data;
-	bool moves;		    /* the verb calls session_move() after the loss of its host */
+	/* Handler of the end of the ssh connection; NULL: the session ends. */
+	void (*host_lost)(const char *reason, void *userdata);
+	void *host_lost_data;
+	bool shows_outage;	    /* the verb itself states that it has read the local mirrors */
 	bool in_steps;		    /* see screen_result() */
 	bool hides_results;	    /* the deploys and deletions of those steps print no result */
 	char **next_steps;	    /* see screen_next() */
@@ -175,8 +178,11 @@ int session_open(struct ployzctl *ctl);
 /* The two steps of session_open. session_find returns 0, or a negative errno with `failure`. */
 int session_find(struct ployzctl *ctl, struct failure *failure);
 int session_connect(struct ployzctl *ctl);
-/* Connects an ended session through the next of its hosts that works. Returns like session_open. */
-int session_move(struct ployzctl *ctl);
+/* Closes the bus. No request may be pending. */
+void session_disconnect(struct ployzctl *ctl);
+/* Connects such a session through another of its hosts or of its lab's machines, or else through
+ * the same one. Returns 0, or a negative errno with `failure`. */
+int session_move(struct ployzctl *ctl, struct failure *failure);
 void session_close(struct ployzctl *ctl);
 
 /* --- session-report.c */
@@ -193,6 +199,8 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 /* Like session_refuse, followed by one indented line for each of `details`, which may be NULL. */
 int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
 			   const char *format, ...) _printf_(4, 5);
+/* Notes on stderr why the session reads the local mirrors instead of the store. */
+void session_note_mirrors(const struct ployzctl *ctl, const struct failure *why);
 /* Calls dev_hints_rewrite with the log directory of the open session. */
 char *session_next_step(const char *text);
 /* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its

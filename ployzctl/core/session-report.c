@@ -118,6 +118,13 @@ int session_refuse_details(enum failure_code code, const char *hint, char *const
 	return exit_code;
 }
 
+void session_note_mirrors(const struct ployzctl *ctl, const struct failure *why)
+{
+	if (!ctl->shows_outage)
+		terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
+			      why->message);
+}
+
 void session_end(struct ployzctl *ctl, int exit_code)
 {
 	ctl->ended = true;

@@ -380,22 +380,26 @@ static int check_cluster(struct ployzctl *ctl)
 	return code ?: novelty_check_command(ctl);
 }
 
-/* The session cannot move to another host, because replies are addressed to one machine's bus. */
+/* A command cannot continue through another host, because replies are addressed to one machine's
+ * bus. */
 static int on_tunnel_lost(sd_event_source *source, _unused_ int fd, _unused_ uint32_t events,
 			  void *userdata)
 {
 	struct ployzctl *ctl = userdata;
 	bool in_doubt = ctl->in_doubt || bus_asked_change(ctl->bus);
-	const char *step = ctl->moves ? "trying the other hosts" : NEXT_REPEAT;
 	_cleanup_free_ char *errors = NULL;
 
 	ssh_stop(&ctl->tunnel->ssh);
 	errors = ssh_errors(&ctl->tunnel->ssh);
-	session_end(ctl,
-		    session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
-				   in_doubt ? "run `ployzctl status -v` to see the outcome" : step,
-				   "cannot reach %s any longer: %s", ctl->tunnel->host,
-				   *errors ? errors : "the connection was closed"));
+	if (ctl->host_lost)
+		ctl->host_lost(*errors ? errors : "the connection was closed", ctl->host_lost_data);
+	else
+		session_end(ctl,
+			    session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
+					   in_doubt ? "run `ployzctl status -v` to see the outcome"
+						    : NEXT_REPEAT,
+					   "cannot reach %s any longer: %s", ctl->tunnel->host,
+					   *errors ? errors : "the connection was closed"));
 	return sd_event_source_set_enabled(source, SD_EVENT_OFF);
 }
 
@@ -422,14 +426,15 @@ int session_open(struct ployzctl *ctl)
 	return code;
 }
 
-int session_connect(struct ployzctl *ctl)
+/* Returns 0, or a negative errno with `failure`. */
+static int connect_bus(struct ployzctl *ctl, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r;
+	int r = 0;
 
 	if (ctl->context.hosts) {
-		if (tunnel_open(ctl, &failure) < 0)
-			return session_report(&failure);
+		r = tunnel_open(ctl, failure);
+		if (r < 0)
+			return r;
 		find_machine(ctl);
 	}
 	r = ctl->loop ? 0 : session_loop(ctl);
@@ -437,25 +442,98 @@ int session_connect(struct ployzctl *ctl)
 		r = sd_event_add_io(ctl->loop, &ctl->tunnel->watch, ctl->tunnel->ssh.control,
 				    EPOLLIN, on_tunnel_lost, ctl);
 	if (r < 0)
-		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
-				      strerror(-r));
-	if (session_sign_in(ctl, ctl->loop, &ctl->bus, &failure) < 0)
+		return failure_set(failure, FAILURE_BUG, NULL, "cannot create the event loop: %s",
+				   strerror(-r));
+	r = session_sign_in(ctl, ctl->loop, &ctl->bus, failure);
+	if (r >= 0)
+		quotes_begin(ctl);
+	return r;
+}
+
+int session_connect(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (connect_bus(ctl, &failure) < 0)
 		return session_report(&failure);
-	quotes_begin(ctl);
 	if (!ctl->machine)
 		return session_refuse(FAILURE_INVALID, "use --machine",
 				      "cannot choose a machine: the context does not specify one");
 	return check_cluster(ctl);
 }
 
-int session_move(struct ployzctl *ctl)
+void session_disconnect(struct ployzctl *ctl)
 {
 	quotes_end(ctl);
 	bus_free(steal(ctl->bus));
-	ctl->ended = false;
-	ctl->exit_code = 0;
 	ctl->access_until_usec = 0;
-	return session_connect(ctl);
+}
+
+/* A machine that has started again has a new network, which its context names. */
+static int connect_in_lab(struct ployzctl *ctl, const char *file, struct failure *failure)
+{
+	_cleanup_(context_clear) struct context context = {};
+	int r = read_settings(&context, file, failure);
+
+	if (r == -ENOENT || (r >= 0 && !(context.network && context.machine)))
+		return failure_set(failure, FAILURE_UNREACHABLE, NULL,
+				   "cannot read %s: its machine is off", file);
+	if (r < 0)
+		return r;
+	context_clear(&ctl->context);
+	ctl->context = context;
+	context = (struct context){};
+	find_machine(ctl);
+	r = enter_network(ctl, failure);
+	return r < 0 ? r : connect_bus(ctl, failure);
+}
+
+/* Returns the contexts of the lab's machines, or only the session's own if that has another key. */
+static char **lab_contexts(const struct ployzctl *ctl)
+{
+	static const char name[] = "/run/operator.conf";
+	const char *file = ctl->context_file, *logs = ctl->context.logs;
+	const char *machines = logs ? strstr(logs, "/m?/log") : NULL;
+	char **files = NULL;
+
+	if (strlen(file) < strlen(name) || !streq(file + strlen(file) - strlen(name), name))
+		machines = NULL;
+	for (size_t i = 0; machines && i < ctl->names.n_members; i++) {
+		const struct member *member = ctl->names.members[i];
+
+		if (member->life_cycle != MACHINE_REMOVED && member->name &&
+		    !streq(member->id, ctl->local))
+			strv_push(&files, xasprintf("%.*s/%s%s", (int)(machines - logs), logs,
+						    member->name, name));
+	}
+	strv_push(&files, xstrdup(file));
+	return files;
+}
+
+static int move_in_lab(struct ployzctl *ctl, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **files = lab_contexts(ctl);
+	int r = -ENOENT;
+
+	for (char **file = files; r < 0 && *file; file++) {
+		failure_clear(failure);
+		r = connect_in_lab(ctl, *file, failure);
+	}
+	return r;
+}
+
+int session_move(struct ployzctl *ctl, struct failure *failure)
+{
+	int r = 0;
+
+	free(steal(ctl->options.machine));
+	find_machine(ctl);
+	r = ctl->context.network ? move_in_lab(ctl, failure) : connect_bus(ctl, failure);
+	if (r < 0)
+		return r;
+	names_read(ctl);
+	names_show(ctl, true);
+	return 0;
 }
 
 void session_close(struct ployzctl *ctl)

@@ -253,8 +253,7 @@ int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snaps
 		r = read_streams(ctl, &reading, usec, &why);
 	}
 	if (r < 0 && r != -EINTR) {
-		terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
-			      why.message);
+		session_note_mirrors(ctl, &why);
 		snapshot_clear(snapshot);
 		snapshot->mirror = true;
 		reading.tap = NULL;

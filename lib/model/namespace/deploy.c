@@ -48,7 +48,8 @@ static const struct codec_field phase_change_fields[] = {
 	      .names = deploy_phase_names),
 	FIELD(struct phase_change, at, CODEC_STRING),
 	FIELD(struct phase_change, machine, CODEC_STRING),
-	FIELD(struct phase_change, elapsed_ms, CODEC_INT, .note = "time since the deploy began"),
+	FIELD(struct phase_change, elapsed_ms, CODEC_INT,
+	      .note = "time since the deploy began; 0 if a later command has added the phase"),
 	FIELD(struct phase_change, note, CODEC_STRING),
 	FIELD_END,
 };
@@ -145,12 +146,47 @@ static bool ended_early(const struct deploy *record)
 	return record->phase == DEPLOY_REFUSED || (!record->opened && !taken_over);
 }
 
+bool deploy_has_failed(const struct deploy *record)
+{
+	return record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED;
+}
+
 bool deploy_has_effects(const struct deploy *record)
 {
-	if (record->phase != DEPLOY_FAILED && record->phase != DEPLOY_REFUSED)
-		return false;
-	return record->n_effects || (!record->effects_known && !ended_early(record));
+	return deploy_has_failed(record) &&
+	       (record->n_effects || (!record->effects_known && !ended_early(record)));
 }
+
+size_t deploy_own_phases(const struct deploy *record)
+{
+	for (size_t i = 1; i < record->n_phases; i++)
+		if (deploy_phase_is_end((enum deploy_phase)record->phases[i].phase) &&
+		    !record->phases[i].elapsed_ms)
+			return i;
+	return record->n_phases;
+}
+
+const char *deploy_time(const struct deploy *record)
+{
+	const size_t count = deploy_own_phases(record);
+
+	for (size_t i = 0; record->changed && i < count; i++)
+		if (record->phases[i].phase == DEPLOY_COMMITTING)
+			return record->phases[i].at;
+	return count && record->phases[count - 1].at ? record->phases[count - 1].at : record->at;
+}
+
+static const struct codec_field deploy_changes_fields[] = {
+	FIELD(struct deploy_changes, revision, CODEC_INT,
+	      .note = "with which it is compared; 0: the namespace is new"),
+	FIELD_KEY(struct deploy_changes, differences.items, "differences", CODEC_LIST,
+		  .count_offset = offsetof(struct deploy_changes, differences.count),
+		  .schema = &difference_schema, .note = "the first 100, as in a plan"),
+	FIELD(struct deploy_changes, omitted, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "further differences"),
+	FIELD_END,
+};
+const struct codec_schema deploy_changes_schema = SCHEMA(deploy_changes);
 
 static const struct codec_field deploy_fields[] = {
 	FIELD(struct deploy, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -197,6 +233,8 @@ static const struct codec_field deploy_fields[] = {
 	FIELD_LIST(struct deploy, phases, n_phases, CODEC_LIST, &phase_change_schema),
 	FIELD_LIST(struct deploy, starts, n_starts, CODEC_LIST, &slot_start_schema,
 		   .note = "the first 200 new instances"),
+	FIELD(struct deploy, changes, CODEC_POINTER, .schema = &deploy_changes_schema,
+	      .note = "what a release changes, until it has committed"),
 	FIELD(struct deploy, failure, CODEC_POINTER, .schema = &error_schema),
 	FIELD(struct deploy, oom_killed, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "it has failed after the kernel had killed a process for lack of memory"),

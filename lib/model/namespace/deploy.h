@@ -87,6 +87,15 @@ struct slot_start {
 DEFINE_MODEL(slot_start);
 #define DEPLOY_STARTS_MAX 200 /* a record has only the first ones */
 
+/* What a release changes. Every key may read a record, so it hides the values that a plan hides. */
+struct deploy_changes {
+	int64_t revision; /* with which it is compared; 0: the namespace is new */
+	struct differences differences;
+	int64_t omitted; /* further differences */
+};
+DEFINE_MODEL(deploy_changes);
+#define DEPLOY_DIFFERENCES_MAX 100
+
 /* ployz.v1.status.deploy.<ns>.<deploy> */
 struct deploy {
 	char *deploy;
@@ -121,6 +130,7 @@ struct deploy {
 	size_t n_phases;
 	struct slot_start *starts;
 	size_t n_starts;
+	struct deploy_changes *changes; /* until the commit; NULL: not known, or no release */
 	struct error *failure;
 	bool oom_killed; /* it has failed after the kernel had killed one of its processes */
 	char *at;	 /* when this record was written */
@@ -130,6 +140,12 @@ DEFINE_MODEL(deploy);
 void deploy_clear_effects(struct deploy *record);
 /* Whether the deploy ended without a commit, and may have restarted or written something. */
 bool deploy_has_effects(const struct deploy *record);
+/* Whether the deploy has ended, and will not commit. */
+bool deploy_has_failed(const struct deploy *record);
+/* Counts the phases that the deploy has timed itself. A later command has added the others. */
+size_t deploy_own_phases(const struct deploy *record);
+/* Returns the time (borrowed) of the commit, or else of the last of those phases. */
+const char *deploy_time(const struct deploy *record);
 
 /* A change to the volumes that a namespace's head names. */
 struct volume_change {

@@ -313,6 +313,14 @@ const char *head_branch(const struct head *head)
 	return head->lineage->deploy ?: head->ns;
 }
 
+int64_t head_revision_of(const struct head *head, const char *deploy)
+{
+	for (size_t i = 0; head && i < head->n_earlier; i++)
+		if (streq(head->earlier[i].deploy, deploy))
+			return head->earlier[i].revision;
+	return head && streq(head->deploy, deploy) ? head->revision : 0;
+}
+
 struct head_revision head_own_revision(const struct head *head)
 {
 	return (struct head_revision){ .revision = head->revision,

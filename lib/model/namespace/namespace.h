@@ -236,6 +236,9 @@ bool head_is_rehearsal(const struct head *head);
 const char *head_branch(const struct head *head);
 /* Returns the head's own revision, which borrows its strings. */
 struct head_revision head_own_revision(const struct head *head);
+/* Returns the revision that the deploy has committed, or 0 if the head, which may be NULL, does not
+ * know one. */
+int64_t head_revision_of(const struct head *head, const char *deploy);
 /* Returns the instances of `before` that `after`, which may be NULL, lacks; or NULL. The caller
  * owns the result. */
 char **head_service_gone(const struct head_service *before, const struct head_service *after);

@@ -27,6 +27,11 @@ bool operation_has(const char *verb, enum trait trait)
 	return operation_of(verb)->traits & trait;
 }
 
+bool operation_is_release(const char *verb)
+{
+	return operation_has(verb, TRAIT_COUNTS_FOR_ROLLBACK) && !operation_has(verb, TRAIT_SCALES);
+}
+
 bool operation_is_same(const char *verb, const char *other)
 {
 	return operation_of(verb) == operation_of(other);

@@ -82,6 +82,8 @@ extern const struct operation operations[OPERATION_COUNT];
 /* Returns the row of `deploy` for NULL or an unknown verb. */
 const struct operation *operation_of(const char *verb);
 bool operation_has(const char *verb, enum trait trait);
+/* Whether an operator sets what the namespace runs, and not only how many replicas or where. */
+bool operation_is_release(const char *verb);
 bool operation_is_same(const char *verb, const char *other);
 /* Returns a copy of the text (may be NULL) with the operation's `repeat` in place of NEXT_DEPLOY.
  * Those words are a placeholder, which released daemons also send and expect. */

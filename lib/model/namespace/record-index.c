@@ -6,6 +6,8 @@ static const struct codec_field record_index_request_fields[] = {
 	      .note = "also list the recent deploys that have ended"),
 	FIELD_KEY(struct record_index_request, ns, "namespace", CODEC_STRING,
 		  .note = "list only the history of this namespace"),
+	FIELD(struct record_index_request, releases, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "also list each namespace's last release, if it has failed"),
 	FIELD(struct record_index_request, counts, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "fill `settled`"),
 	FIELD_END,
@@ -39,6 +41,5 @@ const struct codec_schema record_index_schema = SCHEMA(record_index);
 
 bool record_is_settled(const struct deploy *record)
 {
-	return record->phase == DEPLOY_DONE || record->phase == DEPLOY_FAILED ||
-	       record->phase == DEPLOY_REFUSED;
+	return record->phase == DEPLOY_DONE || deploy_has_failed(record);
 }

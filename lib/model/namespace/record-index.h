@@ -7,6 +7,7 @@
 struct record_index_request { /* leased.records */
 	bool history;	      /* also the recent deploys that have ended */
 	char *ns;	      /* limits the history; NULL: all namespaces */
+	bool releases;	      /* also each namespace's last release, if it has failed */
 	bool counts;	      /* fill `settled` */
 };
 

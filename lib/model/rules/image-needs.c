@@ -120,11 +120,6 @@ static void add_copies(struct need_walk *walk, const struct machine_copies *mach
 
 /* --- revisions */
 
-static bool revision_counts(const char *verb)
-{
-	return operation_has(verb, TRAIT_COUNTS_FOR_ROLLBACK) && !operation_has(verb, TRAIT_SCALES);
-}
-
 /* Adds the revisions that are older than all known ones. */
 static void add_rows(struct need_walk *walk, const struct head_revision *oldest_first, size_t count)
 {
@@ -134,7 +129,7 @@ static void add_rows(struct need_walk *walk, const struct head_revision *oldest_
 		if (!walk->n_rows || known->revision < walk->rows[walk->n_rows - 1].revision)
 			*array_add(walk->rows, walk->n_rows) =
 				(struct walked_revision){ known->revision, known->release,
-							  revision_counts(known->verb) };
+							  operation_is_release(known->verb) };
 	}
 }
 

@@ -52,7 +52,7 @@ static int report_end(const struct ployzctl *ctl, const struct deploy *record)
 
 	if (record->phase == DEPLOY_UNKNOWN)
 		return outcome_report(stderr, record, false);
-	if (record->phase != DEPLOY_FAILED && record->phase != DEPLOY_REFUSED)
+	if (!deploy_has_failed(record))
 		return session_refuse(
 			FAILURE_NOT_FOUND, hint,
 			"cannot cancel deploy %s of namespace %s: it has already committed",

@@ -27,7 +27,7 @@ static void print_list(const struct records *records, bool whole)
 	table.optional = "MACHINE,WHY,WHO,REVISION,VERB";
 	for (size_t i = 0; i < records->count; i++) {
 		const struct deploy *record = records->items[i];
-		_cleanup_free_ char *age = age_of(record->at, time_now_usec());
+		_cleanup_free_ char *age = age_of(deploy_time(record), time_now_usec());
 		_cleanup_free_ char *revision =
 			record->revision ? xasprintf("%lld", (long long)record->revision) : NULL;
 
@@ -72,10 +72,13 @@ static void print_phases(const struct deploy *record)
 	for (size_t i = 0; i < record->n_phases; i++) {
 		const struct phase_change *change = &record->phases[i];
 		const char *note = outcome_detail(record, change->note);
+		_cleanup_free_ char *elapsed =
+			i < deploy_own_phases(record)
+				? xasprintf("%.1f s", (double)change->elapsed_ms / 1000)
+				: xstrdup("later");
 
-		terminal_line(stdout, "  %-16s %8.1f s  %s  %s", deploy_phase_names[change->phase],
-			      (double)change->elapsed_ms / 1000, change->at ? change->at : "-",
-			      note ? note : "");
+		terminal_line(stdout, "  %-16s %10s  %s  %s", deploy_phase_names[change->phase],
+			      elapsed, change->at ? change->at : "-", note ? note : "");
 	}
 }
 
@@ -102,6 +105,8 @@ static void print_rest(const struct deploy *record)
 			      failure_code_names[record->failure->code], message ? message : "",
 			      hint ? "; " : "", hint ? hint : "");
 	}
+	if (deploy_has_failed(record) && record->changes && record->changes->revision)
+		terminal_line(stdout, "changes    ployzctl diff %s %s", record->ns, record->deploy);
 	if (record->aborted)
 		terminal_line(stdout, "output     ployzctl logs --deploy %s", record->deploy);
 	if (record->phase == DEPLOY_UNKNOWN)
@@ -122,9 +127,11 @@ static void print_record(const struct deploy *record)
 		terminal_line(stdout, "why        %s", terminal_literal(record->why));
 	terminal_line(stdout, "executor   leased on machine %s, epoch %lld",
 		      record->machine ? record->machine : "-", (long long)record->epoch);
-	if (record->revision)
+	if (record->sequence)
 		terminal_line(stdout, "committed  revision %lld, sequence %lld",
 			      (long long)record->revision, (long long)record->sequence);
+	else if (record->revision)
+		terminal_line(stdout, "committed  revision %lld", (long long)record->revision);
 	print_phases(record);
 	print_rest(record);
 }

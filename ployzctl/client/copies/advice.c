@@ -283,6 +283,57 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 	return hint;
 }
 
+/* --- a copy that is no problem */
+
+static void note_own_writes(const struct inventory_item *item, struct failure *note)
+{
+	_cleanup_free_ char *name = inventory_name(item);
+	const bool written = item->copy->capture && item->copy->capture->written;
+
+	failure_set(note, FAILURE_NOT_READY, nullptr, "%s on machine %s may have writes %s", name,
+		    item->machine,
+		    written ? "of a failed recovery that has run on it"
+			    : "that a restore has discarded");
+}
+
+static void note_partial(const struct inventory_item *item, struct failure *note)
+{
+	_cleanup_free_ char *name = inventory_name(item), *command = inventory_rm_command(item);
+	_cleanup_free_ char *step = xasprintf("to delete it now, run `ployzctl %s`", command);
+
+	if (item->copy->superseded_bytes)
+		failure_set(note, FAILURE_NOT_READY, nullptr,
+			    "%s on machine %s is its previous standby; it shortens the next "
+			    "refresh, and is deleted when room is short",
+			    name, item->machine);
+	else
+		failure_set(note, FAILURE_NOT_READY, step,
+			    "%s on machine %s only shortens a repeated copy, and stays until %s",
+			    name, item->machine, item->copy->expires ?: "tomorrow");
+}
+
+static void note_held(const struct inventory_item *item, struct failure *note)
+{
+	_cleanup_free_ char *text = ancestry_held_text(item->copy, item->machine);
+	_cleanup_free_ char *step = ancestry_snapshot_step(item->copy, item->machine);
+
+	failure_set(note, FAILURE_NOT_READY, step, "%s", text);
+}
+
+bool advice_note(const struct inventory_item *item, struct failure *note)
+{
+	if (!item->copy)
+		return false;
+	if (advice_has_own_writes(item))
+		note_own_writes(item, note);
+	else if (item->state == ITEM_PARTIAL)
+		note_partial(item, note);
+	else if (item->state == ITEM_STANDBY && item->head &&
+		 ancestry_is_held(head_volume(item->head, item->volume, nullptr), item->copy))
+		note_held(item, note);
+	return failure_is_set(note);
+}
+
 /* --- a snapshot or standby on a machine that is being emptied */
 
 bool advice_is_kept(const struct inventory_item *item)

@@ -129,6 +129,8 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 /* Sets `failure` and returns true if the item needs the operator's attention. */
 bool advice_problem(const struct inventory *inventory, const struct inventory_item *item,
 		    struct failure *failure);
+/* The same for an item that needs no attention, but an explanation. */
+bool advice_note(const struct inventory_item *item, struct failure *note);
 /* Whether the item is a snapshot or a standby that stays until an operator or a deploy removes it.
  */
 bool advice_is_kept(const struct inventory_item *item);

@@ -306,7 +306,7 @@ int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2]
 
 /* Returns lines marked `+`, `-` or `~`, grouped by part. The caller owns the list. */
 char **difference_lines(const struct differences *differences, enum diff_form form);
-void differences_print(FILE *to, const struct differences *differences);
+void differences_print(FILE *to, const struct differences *differences, enum diff_form form);
 
 /* --- deploy.c: the int functions return 0, or an exit code after printing an error */
 

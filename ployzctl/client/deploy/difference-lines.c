@@ -70,9 +70,9 @@ char **difference_lines(const struct differences *differences, enum diff_form fo
 	return lines;
 }
 
-void differences_print(FILE *to, const struct differences *differences)
+void differences_print(FILE *to, const struct differences *differences, enum diff_form form)
 {
-	_cleanup_(strv_freep) char **lines = difference_lines(differences, DIFF_VALUES);
+	_cleanup_(strv_freep) char **lines = difference_lines(differences, form);
 
 	for (char **line = lines; line && *line; line++)
 		terminal_line(to, "%s", terminal_literal(*line));

@@ -1,10 +1,9 @@
 /* Ends the output of a committed deploy on a terminal with what its visitors get. */
-#include "lib/base/address.h"
 #include "lib/model/namespace/published.h"
 #include "ployzctl/client/deploy/brief.h"
+#include "ployzctl/client/deploy/urls.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
 #include "ployzctl/client/gateway/hosts.h"
-#include "ployzctl/core/context.h"
 
 #define RECOVERY_USEC (10 * 1000000ULL) /* for services that reconnect after a failover */
 #define RECOVERY_POLL_USEC 1000000ULL
@@ -29,57 +28,6 @@ static const char *obstacle_of(const struct route_list *list, const struct head 
 
 /* --- URLs */
 
-/* Returns NULL for a wildcard. */
-static char *host_of(const char *address)
-{
-	_cleanup_free_ char *host = NULL;
-	int64_t port = 0;
-
-	if (!address || address_split(address, ADDRESS_PORT_REQUIRED, &host, &port) < 0 ||
-	    address_is_any(host))
-		return NULL;
-	return steal(host);
-}
-
-/* For a route without a host: the name or address of the session's gateway, as in a URL. */
-static char *gateway_host(struct ployzctl *ctl, const struct route_list *list)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(machine_facts_freep) struct machine_facts *facts = NULL;
-	_cleanup_free_ char *subject = subject_make(SUBJECT_MACHINE_FACTS, ctl->local, NULL);
-	_cleanup_free_ char *host = host_of(list->http) ?: tunnel_hostname(ctl);
-
-	if (!host &&
-	    await_entry(ctl, STREAM_FACTS, subject, 0, &machine_facts_schema, (void *)&facts,
-			&failure) == 0 &&
-	    facts && facts->endpoints)
-		host = host_of(facts->endpoints[0]);
-	if (!host)
-		return xstrdup("localhost");
-	return strchr(host, ':') ? xasprintf("[%s]", host) : steal(host);
-}
-
-static bool has_host(const struct head_route *route)
-{
-	return route->host && !streq(route->host, ROUTE_DEFAULT_HOST) &&
-	       !streq(route->host, ROUTE_DEFAULT_TLS);
-}
-
-static char *url_of(const struct route_list *list, const struct head *head,
-		    const struct head_route *route, const char *host)
-{
-	const struct route_view *view = route_view_of(list, head->ns, route->key);
-	const bool tls = route->options.tls.mode != TLS_OFF || (view && view->tls);
-	const char *address = tls ? list->https : list->http;
-	const char *port = address ? strrchr(address, ':') : NULL;
-
-	if (route->listen)
-		return xasprintf("tcp://%s:%lld", host, (long long)route->listen);
-	if (!port || streq(port, tls ? ":443" : ":80"))
-		port = "";
-	return xasprintf("%s://%s%s%s", tls ? "https" : "http", host, port, route->path ?: "/");
-}
-
 /* The last URL is the one that a visitor would enter. */
 static int rank_of(const struct head_route *route)
 {
@@ -87,7 +35,7 @@ static int rank_of(const struct head_route *route)
 		return 0;
 	if (route->options.redirect)
 		return 1;
-	return 2 + 2 * has_host(route) + (!route->path || streq(route->path, "/"));
+	return 2 + 2 * urls_has_host(route) + (!route->path || streq(route->path, "/"));
 }
 
 static int compare_routes(const void *a, const void *b)
@@ -135,11 +83,8 @@ static void print_addresses(const struct deploy_task *task, const char *ns)
 	for (size_t i = 0; list && head && i < head->n_routes; i++) {
 		const struct head_route *route = &head->routes[i];
 		const char *obstacle = obstacle_of(list, head, route);
-		_cleanup_free_ char *url = NULL;
+		_cleanup_free_ char *url = urls_of_route(ctl, list, ns, route, &gateway);
 
-		if (!has_host(route) && !gateway)
-			gateway = gateway_host(ctl, list);
-		url = url_of(list, head, route, has_host(route) ? route->host : gateway);
 		terminal_verbatim(stdout, "%s  %s%s%s", url, route->service, obstacle ? ": " : "",
 				  obstacle ?: "");
 	}
@@ -245,7 +190,7 @@ static void note_routes_without_host(const struct deploy_task *task)
 
 	head_take_routes(head, task->manifest);
 	for (size_t i = 0; i < head->n_routes; i++)
-		found |= !has_host(&head->routes[i]);
+		found |= !urls_has_host(&head->routes[i]);
 	if (found)
 		terminal_line(stdout, "visitors of a lost machine's address must now use that of "
 				      "another machine");

@@ -101,8 +101,7 @@ static void finish_record(struct follow *f, const struct deploy *ended)
 		live_collapse(f->live, record);
 		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
 	}
-	if (f->hides_failure && record->failure &&
-	    (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED))
+	if (f->hides_failure && record->failure && deploy_has_failed(record))
 		code = EXIT_FAILED;
 	else if (f->report && (f->ctl->hides_results || screen_is_step(f->ctl)))
 		code = outcome_report_brief(NULL, record, f->absent);

@@ -197,12 +197,9 @@ static void take_record(struct ns_revision *item, const struct deploy *record,
 			     .operator_ = record->operator_,
 			     .from = record->from,
 			     .why = record->why,
-			     .at = record->at,
+			     .at = (char *)deploy_time(record),
 			     .release = row ? row->release : 0 };
 
-	for (size_t i = record->n_phases; i-- > 0;)
-		if (record->phases[i].phase == DEPLOY_COMMITTING)
-			head.at = record->phases[i].at;
 	item->head = codec_copy(&head_schema, &head);
 	item->sequence = (uint64_t)record->sequence;
 	item->is_abridged = true;

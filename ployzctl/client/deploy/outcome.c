@@ -90,8 +90,7 @@ static int report_failure(const struct deploy *record)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *next = NULL;
 	const char *state = states[record->phase];
-	bool unchanged = !deploy_has_effects(record) &&
-			 (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED);
+	bool unchanged = !deploy_has_effects(record) && deploy_has_failed(record);
 	int code;
 
 	if (record->failure)

@@ -280,8 +280,7 @@ int revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, 
 	r = read_from(ctl, STORE_DOMAIN, ns, wanted, count, ret, failure);
 	if (r != -EREMOTEIO)
 		return r;
-	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
-		      failure->message);
+	session_note_mirrors(ctl, failure);
 	failure_clear(failure);
 	revisions_clear(ret);
 	return read_from(ctl, ctl->local, ns, wanted, count, ret, failure);

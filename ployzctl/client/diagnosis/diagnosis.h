@@ -37,6 +37,7 @@ enum status_extent {
 	/* Every record and server, the daemons' versions and the namespaces' sizes. */
 	EXTENT_WHOLE,
 	EXTENT_PROBLEMS, /* `doctor` implies this */
+	EXTENT_RELEASES, /* also the record of each last release that has failed */
 	EXTENT_HISTORY,	 /* also the records of the last commits and failures */
 	EXTENT_COUNTS,	 /* also the numbers of the records that were not read */
 };

@@ -140,6 +140,7 @@ static void ask_index(const struct status *status, struct requests *requests)
 {
 	const struct record_index_request request = { .history = status->extent == EXTENT_HISTORY,
 						      .ns = (char *)status->history_ns,
+						      .releases = status->extent == EXTENT_RELEASES,
 						      .counts = status->extent == EXTENT_COUNTS };
 
 	if (!is_brief(status) || status->snapshot->mirror || requests->index.count)

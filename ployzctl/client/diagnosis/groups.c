@@ -120,7 +120,7 @@ static const struct plural *plural_of(const struct problem *problem)
 	return nullptr;
 }
 
-static char *short_name(const struct problem *problem)
+char *problem_short_name(const struct problem *problem)
 {
 	_cleanup_free_ char *route = problem_part(problem, "ROUTE");
 	const size_t host = route ? strcspn(route, "/") : 0;
@@ -149,7 +149,7 @@ static void fold(struct problem_group *group)
 
 	for (struct group_member *at = group->members; at < group->members + group->count; at++) {
 		if (plural && at->is_named && plural_of(at->problem) == plural)
-			strv_push_unique(&merged, short_name(at->problem));
+			strv_push_unique(&merged, problem_short_name(at->problem));
 		else if (at->problem == group->first || at->problem == group->cause)
 			continue;
 		else if (at->is_named && !repeats_outage(group, at) && listed++ < LISTED_MAX)

@@ -41,6 +41,8 @@ void groups_clear(struct problem_groups *groups);
 void groups_order(struct problem_list *list);
 /* Returns "cause", or "likely cause" if only the service knows the cause of the group's errors. */
 const char *group_cause_label(const struct problem_group *group);
+/* Returns the problem's object, or for a site, its host. The caller owns the result. */
+char *problem_short_name(const struct problem *problem);
 /* Whether the problem states what the visitors of a route get. */
 bool problem_is_site(const struct problem *problem);
 

@@ -1,4 +1,5 @@
 /* Reads the last record of each deploy from PLOYZ_STATUS. */
+#include "lib/model/namespace/operations.h"
 #include "lib/model/namespace/record-index.h"
 #include "ployzctl/client/diagnosis/records.h"
 
@@ -29,6 +30,24 @@ bool record_pending(const struct records *records, const struct deploy *record)
 		if (has_taken_over(records->items[i], record))
 			return false;
 	return true;
+}
+
+bool record_is_superseded(const struct records *records, const struct deploy *record)
+{
+	const bool is_release = operation_is_release(record->verb);
+
+	for (size_t i = 0; i < records->count; i++) {
+		const struct deploy *later = records->items[i];
+
+		if (later->epoch <= record->epoch || !streq(later->ns, record->ns))
+			continue;
+		if (!is_release && later->changed)
+			return true;
+		if (operation_is_release(later->verb) &&
+		    (later->changed || (is_release && later->phase == DEPLOY_DONE)))
+			return true;
+	}
+	return false;
 }
 
 bool record_left_open(const struct records *records, const struct deploy *record)

@@ -25,6 +25,8 @@ void records_clear(struct records *records);
 bool rollout_listed(const json_t *status, const char *deploy);
 /* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
 bool record_pending(const struct records *records, const struct deploy *record);
+/* Whether a later release has succeeded, or for another operation, whether any has committed. */
+bool record_is_superseded(const struct records *records, const struct deploy *record);
 /* Whether the deploy lost its lease before committing and is still open in the log. */
 bool record_left_open(const struct records *records, const struct deploy *record);
 

@@ -36,41 +36,6 @@ static void print_table(const struct inventory *inventory)
 	table_print(&table);
 }
 
-static void note_own_writes(const struct inventory_item *item)
-{
-	_cleanup_free_ char *name = inventory_name(item);
-	const bool written = item->copy && item->copy->capture && item->copy->capture->written;
-
-	terminal_line(stderr, "%s on machine %s may have writes %s", name, item->machine,
-		      written ? "of a failed recovery that has run on it"
-			      : "that a restore has discarded");
-}
-
-static void note_partial(const struct inventory_item *item)
-{
-	_cleanup_free_ char *name = inventory_name(item), *command = inventory_rm_command(item);
-
-	if (item->copy->superseded_bytes) {
-		terminal_line(stderr,
-			      "%s on machine %s is its previous standby; it shortens the next "
-			      "refresh, and is deleted when room is short",
-			      name, item->machine);
-		return;
-	}
-	terminal_line(stderr,
-		      "%s on machine %s only shortens a repeated copy, and stays until %s; to "
-		      "delete it now, run `ployzctl %s`",
-		      name, item->machine, item->copy->expires ?: "tomorrow", command);
-}
-
-static void note_held(const struct inventory_item *item)
-{
-	_cleanup_free_ char *text = ancestry_held_text(item->copy, item->machine);
-	_cleanup_free_ char *step = ancestry_snapshot_step(item->copy, item->machine);
-
-	terminal_line(stderr, "%s; %s", text, step);
-}
-
 /* Returns EXIT_NO if the list may be incomplete, or a record has no data. */
 static int report_problems(const struct inventory *inventory)
 {
@@ -88,14 +53,9 @@ static int report_problems(const struct inventory *inventory)
 		} else if (item->copy && item->copy->error) {
 			session_refuse(FAILURE_NOT_READY, NULL, "volume %s/%s on machine %s: %s",
 				       item->ns, item->volume, item->machine, item->copy->error);
-		} else if (advice_has_own_writes(item)) {
-			note_own_writes(item);
-		} else if (item->copy && item->state == ITEM_PARTIAL) {
-			note_partial(item);
-		} else if (item->copy && item->state == ITEM_STANDBY && item->head &&
-			   ancestry_is_held(head_volume(item->head, item->volume, NULL),
-					    item->copy)) {
-			note_held(item);
+		} else if (advice_note(item, &problem)) {
+			terminal_line(stderr, "%s%s%s", problem.message, problem.hint ? "; " : "",
+				      problem.hint ?: "");
 		}
 	}
 	return failed ? EXIT_NO : EXIT_DONE;

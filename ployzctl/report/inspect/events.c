@@ -239,7 +239,7 @@ static void on_lost(const struct failure *why, void *userdata)
 		session_end(events->ctl, session_report(why));
 		return;
 	}
-	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
+	session_note_mirrors(events->ctl, why);
 	events->mirror = events->switching = true;
 	deferred_schedule(events->reattach);
 }

@@ -134,21 +134,17 @@ static void add_failure(struct overview *overview, const struct deploy *record, 
 /* An older failure stays while it is the last attempt to change a namespace that exists. */
 static void add_failures(struct overview *overview, const struct status *status)
 {
-	_cleanup_(map_clear_borrowed) struct map committed = MAP_INIT, failed = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map failed = MAP_INIT;
 
 	for (size_t i = status->records ? status->records->count : 0; i-- > 0;) {
 		struct deploy *record = status->records->items[i];
 		const struct snapshot_head *at = NULL;
 		bool superseded = false, last = false;
 
-		if (!overview_covers(overview, record->ns))
-			continue;
-		if (record->changed)
-			map_put(&committed, record->ns, record);
-		if (record->phase != DEPLOY_FAILED && record->phase != DEPLOY_REFUSED)
+		if (!overview_covers(overview, record->ns) || !deploy_has_failed(record))
 			continue;
 		at = snapshot_head(status->snapshot, record->ns);
-		superseded = map_get(&committed, record->ns) != NULL;
+		superseded = record_is_superseded(status->records, record);
 		last = !map_put(&failed, record->ns, record) && !superseded;
 		if (time_or_zero(record->at) + RECENT_USEC > status->now_usec ||
 		    (last && at && !head_is_empty(at->head)))

@@ -1,4 +1,5 @@
 /* Follows one stream, and sends the last entry of each subject to a page. */
+#include "lib/model/rules/expiry.h"
 #include "ployzctl/client/deploy/deploy.h"
 #include "ployzctl/report/ui/ui.h"
 
@@ -42,19 +43,24 @@ static void note_member(struct page *page, const struct member *member)
 		strv_push(&page->machines, xstrdup(member->id));
 }
 
-static void note_head(struct page *page, const struct head *head)
+static void note_head(struct page *page, const struct head *head, json_t *value)
 {
 	int64_t *removal = xmalloc(sizeof(*removal));
 
 	*removal = agent_logs_removal(head);
 	free(map_put(&page->removals, head->ns, removal));
+	if (expiry_usec(head))
+		json_object_set_new(value, "expires", json_utf8(head->lineage->expires));
 }
 
-/* Adds the words of `deploy show` for what a failed deploy has left. */
-static void add_effects(json_t *value, const struct deploy *record)
+/* Adds what `deploy ls` and `deploy show` derive from the record. */
+static void add_derived(json_t *value, const struct deploy *record)
 {
 	_cleanup_(strv_freep) char **lines = effect_lines(record);
 
+	json_object_set_new(value, "time", json_utf8(deploy_time(record)));
+	json_object_set_new(value, "own_phases",
+			    json_integer((json_int_t)deploy_own_phases(record)));
 	if (lines)
 		json_object_set_new(value, "effect_lines", json_strv(lines));
 }
@@ -73,9 +79,9 @@ static void send_entry(const struct feed *feed, enum subject_id subject,
 	if (subject == SUBJECT_MEMBER)
 		note_member(feed->page, object);
 	if (subject == SUBJECT_NAMESPACE)
-		note_head(feed->page, object);
+		note_head(feed->page, object, value);
 	if (subject == SUBJECT_DEPLOY_STATUS)
-		add_effects(value, object);
+		add_derived(value, object);
 	page_send(feed->page, json_pack("{s:s, s:s, s:s, s:o, s:o}", "type", "entry", "feed",
 					feed->source->name, "schema", schema->name, "subject",
 					json_utf8(entry->subject), "value", value));

@@ -4,7 +4,7 @@
 
 #define BEAT_USEC 1000000ULL  /* lets both ends notice that the other has gone */
 #define RETRY_USEC 5000000ULL /* after a topic has failed */
-#define WATCHES_MAX 8
+#define WATCHES_MAX 10
 #define NEVER UINT64_MAX
 
 /* --- events */
@@ -72,8 +72,7 @@ static bool key_is_valid(const char *key)
 			return false;
 	if (topic)
 		return count >= topic->min && count <= topic->max;
-	return words && ((streq(words[0], "deploys") && count == 1) ||
-			 (streq(words[0], "logs") && (count == 1 || count == 2)));
+	return words && ((streq(words[0], "deploys") && count == 1) || tail_has_key(words));
 }
 
 static void watch_add(struct page *page, const char *key)
@@ -86,8 +85,8 @@ static void watch_add(struct page *page, const char *key)
 	watch->due_usec = watch->topic ? boot_now_usec() : NEVER;
 	if (streq(words[0], "deploys"))
 		watch->feed = feed_new(page, FEED_DEPLOYS, words[1], false);
-	else if (streq(words[0], "logs"))
-		watch->tail = tail_new(page, words[1], words[2]);
+	else if (!watch->topic)
+		watch->tail = tail_new(page, words);
 }
 
 bool page_watch(struct page *page, char *const *keys)
@@ -128,7 +127,7 @@ static void page_free(void *userdata)
 	free(page);
 }
 
-void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
+void pages_open(struct pages *pages, struct ployzctl *ctl, json_t *settings,
 		struct web_request *request)
 {
 	_cleanup_free_ char *reach = subject_make(SUBJECT_REACH, ctl->local, NULL);
@@ -137,9 +136,9 @@ void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
 	*page = (struct page){ .ctl = ctl, .request = request, .id = id_new() };
 	LIST_INSERT_HEAD(pages, page, entry);
 	web_stream(request, "application/x-ndjson", page_free, page);
-	page_send(page, json_pack("{s:s, s:s, s:s, s:s?, s:o}", "type", "hello", "page", page->id,
+	page_send(page, json_pack("{s:s, s:s, s:s, s:s?, s:O}", "type", "hello", "page", page->id,
 				  "machine", ctl->local, "operator", ctl->context.operator_,
-				  "option", json_utf8(option)));
+				  "settings", settings));
 	page->beat = timer_new(ctl->loop, on_beat, page);
 	timer_arm(page->beat, BEAT_USEC);
 	/* Without this subscription, the topic `status` reports the machine a few seconds later. */

@@ -1,5 +1,6 @@
 /* Gathers the report of `ployzctl doctor`, and reduces it to what a page cannot read in the log. */
 #include "lib/model/gateway/tls.h"
+#include "lib/model/namespace/operations.h"
 #include "lib/model/recovery/offsite.h"
 #include "lib/model/rules/offsite-gaps.h"
 #include "ployzctl/client/diagnosis/diagnosis.h"
@@ -36,6 +37,42 @@ static json_t *groups_json(const struct problem_list *problems)
 	for (size_t i = 0; i < groups.count; i++)
 		json_array_append_new(list, group_json(&groups.items[i]));
 	return list;
+}
+
+/* A site that is down on only some gateways, or whose gateway is silent, is in `doubtful`. */
+static json_t *outages_of(const struct problem_list *problems)
+{
+	_cleanup_(strv_freep) char **certain = nullptr, **doubtful = nullptr;
+
+	for (const struct problem *at = problems->problems;
+	     at < problems->problems + problems->n_problems; at++)
+		if (problem_kind_of(at) == PROBLEM_SITE_DOWN)
+			strv_push_unique(at->mergeable ? &certain : &doubtful,
+					 problem_short_name(at));
+	return json_pack("{s:o, s:o}", "certain", json_strv(certain), "doubtful",
+			 json_strv(doubtful));
+}
+
+/* Maps a namespace to its last release, if that has failed. */
+static json_t *failed_releases(const struct records *records)
+{
+	json_t *failed = json_object();
+
+	for (size_t i = 0; records && i < records->count; i++) {
+		const struct deploy *record = records->items[i];
+		const json_t *other = json_object_get(json_object_get(failed, record->ns), "epoch");
+
+		if (operation_is_release(record->verb) && deploy_has_failed(record) &&
+		    record->epoch > json_integer_value(other) &&
+		    !record_is_superseded(records, record))
+			json_object_set_new(failed, record->ns,
+					    json_pack("{s:o, s:o, s:o, s:I}", "deploy",
+						      json_utf8(record->deploy), "verb",
+						      json_utf8(record->verb), "time",
+						      json_utf8(deploy_time(record)), "epoch",
+						      (json_int_t)record->epoch));
+	}
+	return failed;
 }
 
 /* `blind` states why the state of the machine's instances is not known. */
@@ -168,9 +205,9 @@ static void add_store(const struct status *status, json_t *json)
 int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t **ret,
 		   struct failure *failure)
 {
-	_cleanup_(status_clear) struct status status = { .ctl = ctl,
-							 .doctor = true,
-							 .skips_firewalls = true };
+	_cleanup_(status_clear) struct status status = {
+		.ctl = ctl, .doctor = true, .skips_firewalls = true, .extent = EXTENT_RELEASES
+	};
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	json_t *links = NULL;
 	int r = 0;
@@ -188,6 +225,8 @@ int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t
 			 "links", links, "schedules", schedules_of(&status), "certificates",
 			 certificates_of(&status));
 	json_object_set_new(*ret, "groups", groups_json(problems));
+	json_object_set_new(*ret, "outages", outages_of(problems));
+	json_object_set_new(*ret, "failed", failed_releases(status.records));
 	add_store(&status, *ret);
 	add_local(&status, *ret);
 	return 0;

@@ -1,11 +1,14 @@
-/* Sends the output of a service or namespace to a page. The page sorts the lines, so each machine
- * has its own feed, and a silent one delays no other. */
+/* Sends the output of a namespace, a service, a replica or a failed deploy to a page. The page
+ * sorts the lines, so each machine has its own feed, and a silent one delays no other. */
 #include "ployzctl/report/inspect/logs.h"
 #include "ployzctl/report/ui/ui.h"
 
-#define LINES 200	       /* of each replica, at the start */
+#define LINES 200 /* of each replica, at the start */
+/* For one replica or deploy. The page keeps one line less, and so notices that there are more. */
+#define OWN_LINES 2001
 #define MEMBERS_USEC 250000ULL /* between two comparisons with the page's members */
 #define BACKLOG_MAX (1U << 20) /* further lines are counted and dropped */
+#define TARGET_FORMS (TARGET_NAMESPACE | TARGET_SERVICE | TARGET_SLOT)
 
 struct source {
 	struct tail *tail;
@@ -15,31 +18,37 @@ struct source {
 
 struct tail {
 	struct page *page;
+	char *key, *deploy;
 	struct logs_query query;
 	struct logs_output output;
 	struct map sources; /* machine → struct source */
 	struct timer *timer;
-	int64_t dropped;
+	int64_t dropped; /* lines of which the page has not been told */
 };
+
+/* Consumes the reference to `event`. */
+static void send_event(const struct tail *tail, json_t *event)
+{
+	json_object_set_new(event, "key", json_string(tail->key));
+	page_send(tail->page, event);
+}
 
 static void on_line(const struct progress *line, void *userdata)
 {
 	const struct source *source = userdata;
 	struct tail *tail = source->tail;
 
-	if (web_backlog(tail->page->request) > BACKLOG_MAX) {
+	if (web_backlog(tail->page->request) > BACKLOG_MAX)
 		tail->dropped++;
-		return;
-	}
-	page_send(tail->page, json_pack("{s:s, s:o, s:I}", "type", "line", "value",
-					codec_encode(&progress_schema, line), "dropped",
-					(json_int_t)tail->dropped));
+	else
+		send_event(tail, json_pack("{s:s, s:o}", "type", "line", "value",
+					   codec_encode(&progress_schema, line)));
 }
 
 static void send_state(const struct source *source, const char *error)
 {
-	page_send(source->tail->page, json_pack("{s:s, s:s, s:o}", "type", "source", "machine",
-						source->machine, "error", json_utf8(error)));
+	send_event(source->tail, json_pack("{s:s, s:s, s:o}", "type", "source", "machine",
+					   source->machine, "error", json_utf8(error)));
 }
 
 static void on_notice(enum logs_notice notice, _unused_ const char *machine, const char *text,
@@ -86,6 +95,10 @@ static void on_timer(void *userdata)
 	const int64_t *removal = map_get(&page->removals, tail->output.target.ns);
 
 	timer_arm(tail->timer, MEMBERS_USEC);
+	if (tail->dropped)
+		send_event(tail, json_pack("{s:s, s:I}", "type", "dropped", "count",
+					   (json_int_t)tail->dropped));
+	tail->dropped = 0;
 	if (!removal)
 		return;
 	tail->output.removal = *removal;
@@ -96,20 +109,37 @@ static void on_timer(void *userdata)
 			source_free(map_remove(&tail->sources, item->key));
 }
 
-struct tail *tail_new(struct page *page, const char *ns, const char *service)
+bool tail_has_key(char *const *words)
 {
+	_cleanup_free_ char *replica = strv_join(words + 1, "/");
+	const size_t count = strv_count(words + 1);
+	_cleanup_(target_clear) struct target target = {};
+
+	if (streq(words[0], "output"))
+		return count == 2 && name_valid(words[1]) && name_valid(words[2]);
+	return streq(words[0], "logs") && count &&
+	       target_parse(replica, TARGET_FORMS, &target, nullptr) == 0;
+}
+
+struct tail *tail_new(struct page *page, char *const *words)
+{
+	const bool of_deploy = streq(words[0], "output");
+	_cleanup_free_ char *target = of_deploy ? xstrdup(words[1]) : strv_join(words + 1, "/");
 	struct tail *tail = xmalloc(sizeof(*tail));
 
 	*tail = (struct tail){
 		.page = page,
+		.key = strv_join(words, "/"),
+		.deploy = of_deploy ? xstrdup(words[2]) : nullptr,
 		.query = { .ctl = page->ctl,
-			   .options.follow = true,
-			   .tail = LINES,
+			   .options.follow = !of_deploy,
 			   .outputs = &tail->output,
 			   .n_outputs = 1 },
-		.output.target = { .ns = xstrdup(ns), .name = xstrdup(service) },
 		.timer = timer_new(page->ctl->loop, on_timer, tail),
 	};
+	target_parse(target, TARGET_FORMS, &tail->output.target, nullptr);
+	tail->output.deploy = tail->deploy;
+	tail->query.tail = of_deploy || target_has_slot(&tail->output.target) ? OWN_LINES : LINES;
 	on_timer(tail);
 	return tail;
 }
@@ -121,5 +151,7 @@ void tail_free(struct tail *tail)
 	map_clear(&tail->sources, source_free);
 	timer_free(tail->timer);
 	target_clear(&tail->output.target);
+	free(tail->key);
+	free(tail->deploy);
 	free(tail);
 }

@@ -1,6 +1,7 @@
 /* The topics that a page can watch. Each gathers the data of a verb that only reads. */
 #include "lib/model/recovery/risk.h"
 #include "ployzctl/client/copies/states.h"
+#include "ployzctl/client/deploy/urls.h"
 #include "ployzctl/client/diagnosis/figures.h"
 #include "ployzctl/report/ui/ui.h"
 
@@ -170,6 +171,38 @@ static int gather_ports(struct ployzctl *ctl, _unused_ char *const *arguments, j
 	return 0;
 }
 
+/* urls: maps NAMESPACE/KEY to the URL that `deploy` prints for that route. */
+static int gather_urls(struct ployzctl *ctl, _unused_ char *const *arguments, json_t **ret,
+		       struct failure *failure)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = nullptr;
+	_cleanup_(route_list_freep) struct route_list *list = nullptr;
+	_cleanup_free_ char *gateway = nullptr;
+	int r = snapshot_read(ctl, &snapshot, failure);
+
+	if (r == 0)
+		r = await_machine(ctl, SUBJECT_ROUTED_ROUTES, ctl->local,
+				  &(struct routes_request){ .brief = true }, USAGE_USEC,
+				  (void *)&list, failure);
+	if (r < 0)
+		return r;
+	*ret = json_pack("{s:o, s:o, s:{}}", "http", json_utf8(list->http), "https",
+			 json_utf8(list->https), "routes");
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+
+		for (const struct head_route *route = head->routes;
+		     route < head->routes + head->n_routes; route++) {
+			_cleanup_free_ char *name = xasprintf("%s/%s", head->ns, route->key);
+			_cleanup_free_ char *url =
+				urls_of_route(ctl, list, head->ns, route, &gateway);
+
+			json_object_set_new(json_object_get(*ret, "routes"), name, json_utf8(url));
+		}
+	}
+	return 0;
+}
+
 /* --- revisions */
 
 /* Variables and files often have a password that should have been a secret. */
@@ -239,11 +272,23 @@ static int gather_history(struct ployzctl *ctl, char *const *arguments, json_t *
 
 /* --- volumes */
 
+static json_t *silent_json(const struct inventory *inventory)
+{
+	json_t *silent = json_array();
+
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		if (!inventory->machines[i].listed)
+			json_array_append_new(silent, json_string(inventory->machines[i].id));
+	return silent;
+}
+
+/* `remark` and `next` are what `volume ls` prints about a copy below its table. */
 static json_t *copies_json(const struct inventory *inventory)
 {
-	json_t *copies = json_array(), *silent = json_array();
+	json_t *copies = json_array();
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
+		_cleanup_(failure_clear) struct failure remark = FAILURE_INIT;
 		const struct inventory_item *item = &inventory->items[i];
 		const enum ancestry ancestry = inventory_ancestry(item);
 		json_t *json = inventory_json(item);
@@ -251,12 +296,14 @@ static json_t *copies_json(const struct inventory *inventory)
 		if (ancestry != ANCESTRY_ANCESTOR)
 			json_object_set_new(json, "unrelated",
 					    json_string(ancestry_text(ancestry)));
+		if (!item->record &&
+		    (advice_problem(inventory, item, &remark) || advice_note(item, &remark))) {
+			json_object_set_new(json, "remark", json_utf8(remark.message));
+			json_object_set_new(json, "next", json_utf8(remark.hint));
+		}
 		json_array_append_new(copies, json);
 	}
-	for (size_t i = 0; i < inventory->n_machines; i++)
-		if (!inventory->machines[i].listed)
-			json_array_append_new(silent, json_string(inventory->machines[i].id));
-	return json_pack("{s:o, s:o}", "copies", copies, "silent", silent);
+	return json_pack("{s:o, s:o}", "copies", copies, "silent", silent_json(inventory));
 }
 
 /* copies: those of all volumes. Their sizes are left out, because measuring reads the disks. */
@@ -280,7 +327,8 @@ static int gather_states(struct ployzctl *ctl, char *const *arguments, json_t **
 				       &inventory, failure);
 
 	if (r == 0)
-		*ret = states_json(&inventory, arguments[1]);
+		*ret = json_pack("{s:o, s:o}", "states", states_json(&inventory, arguments[1]),
+				 "silent", silent_json(&inventory));
 	return r;
 }
 
@@ -332,6 +380,7 @@ static const struct topic topics[] = {
 	{ "traffic", 1, 1, gather_traffic, 5 * SECOND_USEC, false },
 	{ "layout", 1, 1, gather_layout, 0, true },
 	{ "ports", 0, 0, gather_ports, 0, true },
+	{ "urls", 0, 0, gather_urls, 30 * SECOND_USEC, true },
 	{ "history", 1, 1, gather_history, 0, true },
 	{ "diff", 3, 4, gather_diff, 0, false },
 	{ "copies", 0, 0, gather_copies, 10 * SECOND_USEC, true },

@@ -10,8 +10,6 @@
 
 #define TOKEN_BYTES 16
 #define PAGES_MAX 16
-#define PROBE_USEC 2000000ULL	/* interval of the requests that test the host */
-#define SILENCE_USEC 8000000ULL /* ssh itself needs 30 s to notice a dead host */
 
 struct ui_options {
 	int64_t port;
@@ -26,22 +24,22 @@ const struct verb_options options_ui = { rows, sizeof(struct ui_options), NULL }
 struct ui {
 	struct ployzctl *ctl;
 	char *host, *origin, *token;
-	char *option; /* see cluster_option() */
+	json_t *settings; /* see pages_open() */
 	struct pages pages;
 	struct web *web;
-	bool is_moving; /* the session has no bus */
-	struct timer *probe_timer;
-	struct bus_request *probe;
+	struct uplink uplink;
+	struct lab_port http, https;
 };
 
 static void ui_clear(struct ui *ui)
 {
 	web_free(ui->web);
-	bus_request_cancelp(&ui->probe);
-	timer_free(ui->probe_timer);
+	uplink_clear(&ui->uplink);
+	lab_port_close(&ui->http);
+	lab_port_close(&ui->https);
 	free(ui->host);
 	free(ui->origin);
-	free(ui->option);
+	json_decref(ui->settings);
 	free_wiped(ui->token);
 }
 
@@ -110,11 +108,11 @@ static void serve_stream(struct ui *ui, struct web_request *request)
 
 	LIST_FOREACH (page, &ui->pages, entry)
 		count++;
-	if (ui->is_moving)
-		refuse(request, MHD_HTTP_SERVICE_UNAVAILABLE,
-		       "ployzctl is connecting to another host");
+	ui->uplink.is_wanted = ui->uplink.loss != nullptr;
+	if (ui->uplink.loss)
+		web_respond(request, MHD_HTTP_SERVICE_UNAVAILABLE, WEB_TEXT, ui->uplink.loss);
 	else if (count < PAGES_MAX)
-		pages_open(&ui->pages, ui->ctl, ui->option, request);
+		pages_open(&ui->pages, ui->ctl, ui->settings, request);
 	else
 		refuse(request, MHD_HTTP_TOO_MANY_REQUESTS, "too many pages are open; close one");
 }
@@ -159,61 +157,28 @@ static void on_request(struct web_request *request, void *userdata)
 		refuse(request, MHD_HTTP_NOT_FOUND, "there is no such file");
 }
 
-/* --- the loss of the host */
+/* --- the loop */
 
-static void on_probed(const struct failure *failure, _unused_ void *answer, void *userdata)
+static int work(void *userdata, uint64_t *ret_usec)
 {
 	struct ui *ui = userdata;
 
-	ui->probe = NULL;
-	if (failure && failure->code == FAILURE_TIMEOUT && !ui->ctl->ended)
-		session_end(ui->ctl,
-			    session_refuse(FAILURE_UNREACHABLE, "trying the other hosts",
-					   "cannot reach %s any longer: it does not answer",
-					   ui->ctl->tunnel->host));
-	else
-		timer_arm(ui->probe_timer, PROBE_USEC);
-}
-
-static void probe(void *userdata)
-{
-	struct ui *ui = userdata;
-
-	bus_ask(ui->ctl->bus, SUBJECT_PEERS, ui->ctl->local, NULL, SILENCE_USEC, on_probed, ui,
-		&ui->probe);
-}
-
-/* The socket stays open meanwhile, and each page opens its stream again. */
-static int move(struct ui *ui)
-{
-	int code = 0;
-
-	timer_disarm(ui->probe_timer);
-	bus_request_cancelp(&ui->probe);
-	pages_close(&ui->pages);
-	ui->is_moving = true;
-	code = session_move(ui->ctl);
-	ui->is_moving = false;
-	if (!code)
-		terminal_line(stderr, "the page continues through %s", ui->ctl->tunnel->host);
-	return code;
+	if (ui->uplink.loss)
+		uplink_reconnect(&ui->uplink);
+	return pages_gather(&ui->pages, ret_usec);
 }
 
 static int serve(struct ui *ui)
 {
-	struct ployzctl *ctl = ui->ctl;
 	int code = 0;
 
-	ctl->moves = strv_count(ctl->context.hosts) > 1;
-	ui->probe_timer = timer_new(ctl->loop, probe, ui);
-	while (!code) {
-		if (ctl->moves)
-			timer_arm(ui->probe_timer, PROBE_USEC);
-		code = web_serve(ctl, pages_gather, &ui->pages);
-		if (!ctl->moves || code != EXIT_UNREACHABLE)
-			return code;
-		code = move(ui);
-	}
+	ui->ctl->shows_outage = true;
+	uplink_start(&ui->uplink, ui->ctl, &ui->pages);
+	do {
+		code = web_serve(ui->ctl, work, ui);
+		lab_port_end_visits(&ui->http);
+		lab_port_end_visits(&ui->https);
+	} while (uplink_survives_end(&ui->uplink));
 	return code;
 }
 
@@ -233,6 +198,32 @@ static void print_address(const struct ui *ui)
 		      "Open this address in a browser; it works until you stop this command.");
 }
 
+/* Only the open session shows whether the ports for a lab are needed. */
+static int open_session(struct ui *ui)
+{
+	struct ployzctl *ctl = ui->ctl;
+	_cleanup_free_ char *option = cluster_option(&ctl->options);
+	int r = lab_port_open(&ui->http, false) ?: lab_port_open(&ui->https, true);
+	const int code = r < 0 ? 0 : session_open(ctl);
+
+	if (code)
+		return code;
+	if (r == 0 && ctl->in_lab) {
+		r = lab_port_serve(&ui->http, ctl);
+		r = r < 0 ? r : lab_port_serve(&ui->https, ctl);
+	} else {
+		lab_port_close(&ui->http);
+		lab_port_close(&ui->https);
+	}
+	if (r < 0)
+		return session_refuse(FAILURE_FAILED, "close other connections",
+				      "cannot listen on 127.0.0.1: %s", strerror(-r));
+	ui->settings = json_pack("{s:o, s:b, s:{s:i, s:i}}", "option", json_utf8(option),
+				 "development", ctl->context.logs != nullptr, "lab_ports",
+				 "http:", ui->http.number, "https:", ui->https.number);
+	return 0;
+}
+
 int verb_ui(struct ployzctl *ctl, const struct command *command)
 {
 	const struct ui_options *options = command->options;
@@ -247,8 +238,7 @@ int verb_ui(struct ployzctl *ctl, const struct command *command)
 		return session_report(&failure);
 	ui.host = address_format(&address);
 	ui.origin = xasprintf("http://%s", ui.host);
-	ui.option = cluster_option(&ctl->options);
-	code = session_open(ctl);
+	code = open_session(&ui);
 	if (code)
 		return code;
 	if (web_start(ui.web, ctl->loop, on_request, &ui, &failure) < 0)

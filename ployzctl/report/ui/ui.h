@@ -33,11 +33,12 @@ struct feed;
 struct feed *feed_new(struct page *page, enum feed_kind kind, const char *ns, bool mirror);
 void feed_free(struct feed *feed);
 
-/* --- tail.c: sends the output of a service or namespace to a page */
+/* --- tail.c: sends the output of containers to a page */
 
 struct tail;
-/* `service` may be NULL. */
-struct tail *tail_new(struct page *page, const char *ns, const char *service);
+/* Whether the words are those of logs/NS[/SERVICE[/SLOT]], or of output/NS/DEPLOY. */
+bool tail_has_key(char *const *words);
+struct tail *tail_new(struct page *page, char *const *words);
 void tail_free(struct tail *tail);
 
 /* --- topics.c */
@@ -85,9 +86,9 @@ struct page {
 };
 LIST_HEAD(pages, page);
 
-/* Answers the request with the stream of a new page, which ends with that request. The page adds
- * `option`, unless that is NULL, to the commands that it shows. */
-void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
+/* Answers the request with the stream of a new page, which ends with that request. The first event
+ * has `settings`. */
+void pages_open(struct pages *pages, struct ployzctl *ctl, json_t *settings,
 		struct web_request *request);
 /* Ends every stream at once. */
 void pages_close(struct pages *pages);
@@ -103,6 +104,43 @@ int pages_gather(void *userdata, uint64_t *ret_usec);
 void page_send(struct page *page, json_t *event);
 /* Makes the topics that follow the log due. */
 void page_changed(struct page *page);
+
+/* --- uplink.c */
+
+struct uplink {
+	struct ployzctl *ctl;
+	struct pages *pages;
+	char *loss;	/* names the lost machine; NULL while the session has a bus */
+	bool is_wanted; /* a page has asked for a stream since the loss or the last attempt */
+	bool is_connected, is_reported, has_ended_session;
+	unsigned misses;
+	uint64_t next_attempt_usec; /* CLOCK_BOOTTIME */
+	struct timer *timer;
+	struct bus_request *probe;
+};
+/* The loss of the machine ends the session. */
+void uplink_start(struct uplink *uplink, struct ployzctl *ctl, struct pages *pages);
+/* Whether that is why the session has ended. If so, it continues without its bus and its pages. */
+bool uplink_survives_end(struct uplink *uplink);
+/* Makes an attempt if one is wanted and due. It blocks while ssh connects. */
+void uplink_reconnect(struct uplink *uplink);
+void uplink_clear(struct uplink *uplink);
+
+/* --- lab-gateway.c: the int functions return 0 or a negative errno */
+
+struct lab_port {
+	struct ployzctl *ctl;
+	bool is_tls;
+	uint16_t number; /* on 127.0.0.1; 0: it is closed */
+	int listener;
+	sd_event_source *source;
+	LIST_HEAD(, visit) visits;
+};
+/* Call it before the session enters the machine's network. */
+int lab_port_open(struct lab_port *port, bool is_tls);
+int lab_port_serve(struct lab_port *port, struct ployzctl *ctl);
+void lab_port_end_visits(struct lab_port *port);
+void lab_port_close(struct lab_port *port);
 
 /* --- ui.c */
 

@@ -258,7 +258,7 @@ static int on_ready(_unused_ sd_event_source *source, _unused_ int fd, _unused_ 
 	return 0;
 }
 
-static int listen_on(struct address *address)
+int web_listen(struct address *address)
 {
 	_cleanup_close_ int fd =
 		socket(address->socket.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -282,7 +282,7 @@ int web_new(struct address *address, struct web **ret, struct failure *failure)
 	_cleanup_free_ char *name = address_format(address);
 	int r = 0;
 
-	web->listener = listen_on(address);
+	web->listener = web_listen(address);
 	if (web->listener < 0)
 		return failure_set(failure, FAILURE_INVALID, "choose another address or port",
 				   "cannot listen on %s: %s", name, strerror(-web->listener));

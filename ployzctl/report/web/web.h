@@ -19,6 +19,8 @@ struct web_request;
  */
 typedef void (*web_fn)(struct web_request *request, void *userdata);
 
+/* Returns a listening socket or a negative errno, and sets the port in `address` if that is 0. */
+int web_listen(struct address *address);
 /* Opens the socket, and sets the port in `address` if that is 0. Call it before the session opens,
  * which may enter the network of a development machine. Returns 0, or a negative errno with
  * `failure`. */

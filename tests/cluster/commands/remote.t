@@ -60,9 +60,13 @@ ok 'the page on the workstation has the log' within 30 grep -q '"namespace":"own
 page=$(sed -n '1s/.*"page":"\([a-z0-9]*\)".*/\1/p' "$work/stream")
 curl -s --noproxy '*' --max-time 30 -H "$token" "$base/watch?page=$page&topic=status"
 ok 'and the answers of the machines' within 60 grep -q '"key":"status","value":.*"answering":\["' "$work/stream"
+is_served_by() { # is_served_by MACHINE
+	curl -sN --noproxy '*' --max-time 1 -H "$token" "$base/stream" | grep -q "\"hello\".*\"machine\":\"$(id_of "$1")\""
+}
 kill -KILL "$(ssh_of "$ui_pid")"
-wait "$ui_pid"
-is $? 3 'it ends when its only host is lost'
+ok 'the loss of ssh ends the stream' within 10 gone "$started"
+ok '  and the page continues through its only host' within 30 is_served_by m1 || diag "$(cat "$work/ui.log")"
+end_pid "$ui_pid"
 
 sshd_start m2 "$lab/m2/run/operator.conf" "$(address m2)"
 unset PLOYZ_CONTEXT
@@ -71,9 +75,6 @@ start "$work/ui.log" ployzctl --context both ui
 within 60 grep -q '^http' "$work/ui.log" || bail "the page does not start: $(cat "$work/ui.log")"
 base=$(sed -n 's,/#token=.*,,p' "$work/ui.log")
 token="Authorization: Bearer $(sed -n 's/.*#token=//p' "$work/ui.log")"
-is_served_by() { # is_served_by MACHINE
-	curl -sN --noproxy '*' --max-time 1 -H "$token" "$base/stream" | grep -q "\"hello\".*\"machine\":\"$(id_of "$1")\""
-}
 ok 'with two hosts, it begins with the first' within 30 is_served_by m2
 start "$work/stream" curl -sN --noproxy '*' -H "$token" "$base/stream"
 fault pause m2

@@ -7,6 +7,7 @@ const page = await browser.newPage({ viewport: { width: 1200, height: 900 } });
 await page.goto((await serve()).url);
 await show(page, '#/');
 await page.locator('.problems > li').first().waitFor();
+await page.locator('tbody a[target]').first().waitFor();
 await page.screenshot({ path: `${process.argv[2]}/cluster.png`, fullPage: true });
 console.log('harms', ...await page.locator('.problems > li').evaluateAll(items => items.map(item => item.className)));
 console.log('links', ...await page.locator('tbody a[target]').evaluateAll(links => links.map(link => link.href)));

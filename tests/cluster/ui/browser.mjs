@@ -35,14 +35,17 @@ export function manifestFile(manifest) {
 	return file;
 }
 
-// Resolves to the process of `ployzctl ui`, with its `url`.
+// Resolves to the process of `ployzctl ui`, with its `url`, and in `errors` what it has printed after that.
 export async function serve(...args) {
-	const child = spawn('ployzctl', [...args, 'ui'], { stdio: ['ignore', 'pipe', 'ignore'] });
+	const child = spawn('ployzctl', [...args, 'ui'], { stdio: ['ignore', 'pipe', 'pipe'] });
+	const errors = [];
+
+	createInterface(child.stderr).on('line', line => line.startsWith('Open this address') || errors.push(line));
 	const [url] = await Promise.race([once(createInterface(child.stdout), 'line'), once(child, 'exit').then(() => [])]);
 
 	if (!url) throw new Error('ployzctl ui has ended');
 	process.on('exit', () => child.kill());
-	return Object.assign(child, { url });
+	return Object.assign(child, { url, errors });
 }
 
 export function launch() {

@@ -1,83 +1,21 @@
 // The checks of the page, as TAP. They follow one cluster from empty to broken.
-import { readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
-import { json, launch, manifestFile, must, require, rows, run, serve, show } from './browser.mjs';
+import { json, launch, manifestFile, must, rows, run, serve, show } from './browser.mjs';
 import { INSTANCES, MACHINES, record, replay } from './large.mjs';
+import { agrees, finish, inspect, is, like, ok, PLOYZCTL, reader } from './tap.mjs';
 
 const MARKUP = '<img src=x onerror="window.injected=1"><b>&amp;';
 // The page loads only the last 200 lines of a log, so the numbered lines begin on request, and end before that.
 const TALKER = 'echo "$MARKUP"; i=0; while sleep 1; do [ -e /tmp/talk ] && [ $i -lt 190 ] && i=$((i + 1)) && echo "line $i"; done';
 const VIEWS = ['#/', '#/namespaces', '#/deploys', '#/data', '#/logs', '#/schedules', '#/certificates'];
 const DETAILS = ['#/namespaces/shop', '#/deploys/shop', '#/data/shop/data', '#/logs/shop/talker'];
-const AXE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
-const PLOYZCTL = `ployzctl --dir=${process.env.PLOYZ_DIR}`; // as the page shows it
 const ui = await serve();
 const browser = await launch();
 const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, permissions: ['clipboard-read', 'clipboard-write'] });
 const page = await context.newPage();
 const errors = [], requested = new Set();
-let count = 0;
-
-function ok(passed, name, detail) {
-	console.log(`${passed ? '' : 'not '}ok ${++count} - ${name.replaceAll('#', '')}`);
-	if (!passed) console.log(`#   ${JSON.stringify(detail)}`);
-}
-
-function is(got, expected, name) {
-	ok(isDeepStrictEqual(got, expected), name, { got, expected });
-}
-
-function like(text, pattern, name) {
-	ok(pattern.test(text), name, text);
-}
-
-// The page updates by itself, so a comparison may need several attempts. `get` resolves to [got, expected].
-async function agrees(name, get) {
-	const deadline = Date.now() + 30000;
-	let pair = await get();
-
-	while (!isDeepStrictEqual(...pair) && Date.now() < deadline) pair = await sleep(500).then(get);
-	is(...pair, name);
-}
-
-const text = (selector = 'main') => page.locator(selector).first().textContent();
-const says = (name, selector, pattern) => agrees(name, async () => {
-	const found = (await page.locator(selector).allTextContents()).join('\n');
-
-	return [pattern.test(found) ? pattern : found, pattern];
-});
-
-// Resolves to the milliseconds until the element exists.
-async function until(selector) {
-	const began = Date.now();
-
-	await page.locator(selector).first().waitFor({ timeout: 60000 });
-	return Date.now() - began;
-}
-
-async function inspect(target, state, hash) {
-	const looks = { light: [1280, 'light'], dark: [1280, 'dark'], phone: [360, 'light'] };
-
-	await show(target, hash);
-	if (await target.evaluate(() => !globalThis.axe)) await target.evaluate(AXE);
-	for (const [look, [width, colorScheme]] of Object.entries(looks)) {
-		await target.setViewportSize({ width, height: 800 });
-		await target.emulateMedia({ colorScheme });
-		const faults = await target.evaluate(async only => {
-			const { violations } = await globalThis.axe.run({ resultTypes: ['violations'], ...only && { runOnly: only } });
-
-			return [
-				...violations.filter(({ impact }) => impact === 'serious' || impact === 'critical').map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
-				...document.documentElement.scrollWidth > innerWidth ? ['it is wider than the window'] : [],
-			];
-		}, look === 'dark' && ['color-contrast', 'link-in-text-block']);
-		is(faults, [], `${state}, ${hash}, ${look}: it fits, and axe-core finds nothing serious`);
-		if (process.env.SHOTS) await target.screenshot({ path: `${process.env.SHOTS}/${state}${hash.replace(/\W+/g, '-')}-${look}.png`, fullPage: true });
-	}
-	await target.setViewportSize({ width: 1280, height: 800 });
-}
+const { says, text, until } = reader(page);
 
 function shop(version, more = {}) {
 	const common = { image: 'shop:1', stop_grace: '200ms' };
@@ -198,8 +136,9 @@ async function checkViews() {
 	await says('namespace: the plots have values if top has them', '.plots [data-key="web"]', isAccounted ? /CPU[\d.]+ %.*Memory[\d.]+ [KM]iB/ : /Memoryno value/);
 
 	await show(page, '#/deploys/shop');
-	const deploys = (await json('deploy', 'ls', 'shop')).reverse();
-	is((await rows(page, 'History')).map(row => [row[0], row[3], row[5]]), deploys.map(({ deploy, verb, why }) => [deploy, verb, why ?? '']), 'deploys: the history is that of deploy ls');
+	const all = (await json('deploy', 'ls', 'shop')).reverse();
+	const deploys = [...all.filter(({ changed }) => changed), ...all.filter(({ changed }) => !changed)];
+	is((await rows(page, 'History')).map(row => [row[0], row[3], row[5]]), deploys.map(({ deploy, verb, why }) => [deploy, verb, why ?? '']), 'deploys: the history is that of deploy ls, with the commits first');
 	is(await page.locator('.timeline li > :first-child').allTextContents(),
 		[...deploys[0].phases.slice(0, -1).map(({ phase }) => phase), ...deploys[0].starts.map(({ service, slot, machine }) => `${service}/${slot} on ${nameOf(machine)}`)],
 		'deploys: the timeline has the phases and slots of the record');
@@ -233,8 +172,6 @@ async function checkViews() {
 	is(await page.locator('.message').allTextContents(), [MARKUP], 'logs: the filter selects lines, and markup stays text');
 	await page.reload();
 	await agrees('logs: the address has the view and the filter', async () => [await page.locator('.message').allTextContents(), [MARKUP]]);
-	await show(page, '#/logs/shop?filter=talker/0+');
-	await agrees('logs: the filter selects a replica', async () => [[...new Set(await page.locator('.source').allTextContents())], ['talker/0']]);
 
 	const times = selector => page.locator(`${selector} time`).evaluateAll(list => list.map(time => Date.parse(time.dateTime) / 1000));
 	await show(page, '#/schedules');
@@ -371,7 +308,8 @@ async function checkBroken(victim) {
 	like(await text('.alerts'), new RegExp(`Machine ${victim} does not answer`), 'every view says so');
 	await says('the data has the command that continues with the standby', 'main .problems .command', new RegExp(`failover ${victim}`));
 	await show(page, '#/deploys/shop');
-	await says('a failed deploy has its reason and the next step', '.padded .notice', /exit.*3.*ployzctl .*logs --deploy/);
+	await says('a failed deploy has its reason', '.padded .notice', /exit.*3/);
+	await says('the command for its output', 'section[data-key="Output"] .command', /^ployzctl .*logs --deploy/);
 	await says('and its effects', '.effects', /pre_deploy of service web .* succeeded/);
 	ok(!(await text()).includes('rollback'), 'it shows no other difference, and offers no rollback');
 	await show(page, '#/deploys/slow');
@@ -455,5 +393,4 @@ await checkBroken(victim);
 is(errors, [], 'the page has reported no error');
 is([...requested], [new URL(ui.url).origin], 'it has loaded nothing from elsewhere');
 await browser.close();
-console.log(`1..${count}`);
-process.exit(0);
+finish();

@@ -35,7 +35,7 @@ ok 'a stream has the log' within 30 grep -q '"schema":"member".*"name":"box"' "$
 bus "$bus_url" append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":1,"why":"a\nb"}' any >/dev/null
 ok 'and each new entry, as one line' within 30 grep -qF '"why":"a\nb"' "$work/stream"
 page=$(sed -n '1s/.*"page":"\([a-z0-9]*\)".*/\1/p' "$work/stream")
-for topic in nosuch status/more history 'history/a.b' 'logs/*' deploys/a/b '' /; do
+for topic in nosuch status/more history 'history/a.b' 'logs/*' deploys/a/b logs logs/a/b/c logs/a/1 logs/a/b/1/2 output/a output/a/1 '' /; do
 	is "$(status "/watch?page=$page&topic=$topic" -H "$token")" 400 "the topic '$topic' is refused"
 done
 is "$(status '/watch?page=other&topic=status' -H "$token")" 404 'so is another page'

@@ -326,6 +326,20 @@ static void pending(void)
 	is_int((long long)machines[0].instances[0]->state, INSTANCE_GONE, "the instance is gone");
 }
 
+/* The store has the commit, but only the record from before it. */
+static void unrecorded_commit(void)
+{
+	deploy("d1", "ok:1");
+	ended("d1", "done", "a deploy");
+	store_put(
+		statuses, RECORD("d1"),
+		"{\"deploy\":\"d1\",\"namespace\":\"shop\",\"epoch\":1,\"phase\":\"committing\"}");
+	deploy("d2", "ok:2");
+	ended("d2", "done", "the next one");
+	like(record("d1"), "\"phase\":\"done\",\"revision\":1,\"sequence\":0,\"changed\":true",
+	     "adds the revision to the record that it closes");
+}
+
 /* The holder was cut off during its clean-up; another one finished that and closed the record. */
 static void closed_meanwhile(void)
 {
@@ -367,6 +381,7 @@ int main(void)
 	in_world("an orphan without a record", orphan_without_record);
 	in_world("an orphan's record is slow", orphan_is_slow);
 	in_world("a pending clean-up", pending);
+	in_world("a commit that was not recorded", unrecorded_commit);
 	in_world("a record that was closed meanwhile", closed_meanwhile);
 	return tap_done();
 }

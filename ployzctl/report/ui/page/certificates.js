@@ -14,7 +14,7 @@ function stateOf({ state, usable, problem }) {
 /** @param {Cluster} cluster @param {Certificate} view */
 function row(cluster, view) {
 	const { host, namespace, kind, certificate, renew_s: renewal, problem } = view;
-	const url = routeUrl({ key: `${host}/`, options: { tls: true } });
+	const url = routeUrl(namespace, `${host}/`);
 
 	return {
 		key: host,
@@ -33,6 +33,7 @@ function row(cluster, view) {
 export function certificatesView(cluster) {
 	return {
 		title: 'Certificates',
+		topics: ['urls'],
 		content: [
 			heading('Certificates', 'One for each host whose route has TLS.'),
 			loaded(cluster, topic('status'), ({ certificates, certificates_error: error }) => {

@@ -1,9 +1,9 @@
 // The view `cluster`: the verdict, the problems, and a map of the machines.
 import { h } from './dom.js';
-import { compare, counted } from './format.js';
+import { compare, counted, listed } from './format.js';
 import { readiness } from './model.js';
 import { namespaceTable } from './namespace.js';
-import { address, badge, heading, link, mark, muted, notice, problemList, section, step } from './parts.js';
+import { address, badge, failedNotice, heading, link, mark, muted, notice, problemList, section, step } from './parts.js';
 import { entries } from './store.js';
 /** @import { Cluster, Machine, Replica, State, Tone, View } from './model.js' */
 
@@ -18,6 +18,16 @@ export function verdict({ status, machines, stale }) {
 	if (silent.length) return { label: `No answer from ${counted(silent.length, 'machine')}`, tone: 'bad' };
 	if (stale) return { label: 'Out of date', tone: 'unknown' };
 	return status ? { label: 'No problems', tone: 'good' } : { label: 'Checking', tone: 'unknown' };
+}
+
+/** Names every site that is down, or returns ''. @param {Cluster} cluster */
+function outages({ status }) {
+	const { certain = [], doubtful = [] } = status?.outages ?? {};
+
+	return [
+		certain.length && `${listed(certain)} ${certain.length === 1 ? 'is' : 'are'} down`,
+		doubtful.length && `${listed(doubtful)} may be down`,
+	].filter(Boolean).join('; ');
 }
 
 /** @param {Replica[]} replicas */
@@ -80,15 +90,16 @@ function map(cluster) {
 /** @param {Cluster} cluster @returns {View} */
 export function clusterView(cluster) {
 	const { status, machines, heads } = cluster;
-	const { label, tone } = verdict(cluster);
+	const { label, tone } = verdict(cluster), down = outages(cluster);
 	const replicas = [...cluster.replicas.values()].flat();
-	const summary = [counted(machines.size, 'machine'), counted(heads.length, 'namespace'), replicas.length && `replicas: ${readiness(replicas).label}`];
+	const summary = [down && label, counted(machines.size, 'machine'), counted(heads.length, 'namespace'), replicas.length && `replicas: ${readiness(replicas).label}`];
 
 	return {
 		title: 'Cluster',
-		topics: ['ports'],
+		topics: ['ports', 'urls'],
 		content: [
-			h('div', { class: `verdict ${tone}` }, mark(tone), heading(label, summary.filter(Boolean).join(' · '))),
+			h('div', { class: `verdict ${tone}` }, mark(tone), heading(down || label, summary.filter(Boolean).join(' · '))),
+			heads.map(head => !head.open && failedNotice(cluster, head)),
 			heads.map(({ namespace, open }) => open && notice('busy', `Deploy ${open.deploy} of namespace ${namespace} is open. `,
 				h('a', { href: address(['deploys', namespace, open.deploy]) }, 'Follow it'))),
 			status && status.groups.length > 0 && section('Problems', problemList(cluster, status.groups)),

@@ -1,7 +1,7 @@
 // The view `data`: the copies of each volume and what a loss of its machine would cost, the branches, and the moves.
 import { h } from './dom.js';
-import { CLOCK_MS, counted, now, span } from './format.js';
-import { badge, command, empty, folded, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
+import { CLOCK_MS, counted, date, now, span } from './format.js';
+import { badge, command, empty, expiry, failure, folded, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Child } from './dom.js' */
 /** @import { Address, Cluster, Copy, State, Topics, View, Volume } from './model.js' */
@@ -78,22 +78,28 @@ function volumeRow(cluster, namespace, volume, listed) {
 	const row = planned(namespace, volume), loss = cost(row, away, unlisted.length > 0);
 	const unprotected = loss.tone === 'bad' && !away && !row?.refused && volume.mode !== 'shared' && cluster.machines.size > 1;
 	const noBackup = volume.unsaved ? 'left out' : 'none';
+	const noCopy = away || listed.silent.length ? 'unknown' : 'none';
 
 	return {
 		key: `${name} ${volume.machine}`,
 		cells: [
 			link(['data', namespace, volume.name], name),
 			[cluster.nameOf(volume.machine), record && record.state !== 'live' && [' ', badge({ label: record.state, tone: 'bad' })]],
-			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(away ? 'unknown' : 'none'),
+			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(noCopy),
 			[
 				standbys.map(copy => h('div', {}, `on ${cluster.nameOf(copy.machine)}, `, time(takenMs(copy)), flaw(copy) && muted(`; it ${flaw(copy)}`))),
 				unlisted.map(machine => h('div', {}, `on ${cluster.nameOf(machine)}, which does not answer`)),
-				!standbys.length && !unlisted.length && muted('none'),
+				!standbys.length && !unlisted.length && muted(listed.silent.some(machine => machine !== volume.machine) ? 'unknown' : 'none'),
 			],
 			backupMs ? [time(backupMs), has.backupIsEarlier && muted('; the volume was created or imported later')] : muted(cluster.status?.offsite_error ? 'unknown' : noBackup),
 			[badge(loss), row?.refused?.map(reason => h('div', {}, muted(cluster.named(reason)))), unprotected && h('div', {}, command(`ployzctl volume standby ${name}`))],
 		],
 	};
+}
+
+/** @param {Cluster} cluster @param {string} what @param {string[]} silent */
+function silence(cluster, what, silent) {
+	return silent.length > 0 && notice('warn', `The ${what} on ${silent.map(cluster.nameOf).join(', ')} are unknown, because they cannot be listed.`);
 }
 
 /** @param {Cluster} cluster @param {{ namespace: string, volume: Volume }[]} volumes */
@@ -103,7 +109,7 @@ function volumeTable(cluster, volumes) {
 		({ root: { kind, object } }) => kind === 'machine-unreachable' && volumes.some(({ volume }) => volume.machine === object)) ?? [];
 
 	return loaded(cluster, topic('copies'), listed => [
-		listed.silent.length > 0 && notice('warn', `The copies on ${listed.silent.map(cluster.nameOf).join(', ')} cannot be listed.`),
+		silence(cluster, 'copies', listed.silent),
 		table(['Volume', 'Machine', 'Snapshots', 'Standby', 'Off-site backup', 'Losing the machine costs'],
 			volumes.map(({ namespace, volume }) => volumeRow(cluster, namespace, volume, listed))),
 		problems.length > 0 && problemList(cluster, problems),
@@ -122,7 +128,7 @@ function branches({ heads, nameOf }) {
 		drawn.add(name);
 		return h('li', { 'data-key': name },
 			head ? link(['namespaces', name], name) : [name, muted(' (removed)')],
-			lineage && muted(` from revision ${lineage.revision ?? 0} with ${lineage.volumes ? 'a copy of the data' : 'no data'}, by ${nameOf(lineage.operator)}, `, time(lineage.at)),
+			lineage && muted(` from revision ${lineage.revision ?? 0} with ${lineage.volumes ? 'a copy of the data' : 'no data'}, by ${nameOf(lineage.operator)}, `, time(lineage.at), head.expires && ['; ', expiry(head)]),
 			children.has(name) && h('ul', {}, children.get(name)?.map(child => node(child.namespace))));
 	}
 	const sources = [...children.keys()];
@@ -134,12 +140,27 @@ function branches({ heads, nameOf }) {
 
 /** @param {Cluster} cluster @param {string} namespace @param {string} name */
 function stateTable(cluster, namespace, name) {
-	return loaded(cluster, topic('states', namespace, name), states => !states.length ? empty('No earlier state is kept.')
-		: folded(states.toReversed(), STATES_SHOWN, shown => table(['State of', 'Revision', 'Machine', 'Remark', 'To open it'], shown.map(state => ({
+	return loaded(cluster, topic('states', namespace, name), ({ states, silent }) => [
+		silence(cluster, 'earlier states', silent),
+		!states.length && !silent.length && empty('No earlier state is kept.'),
+		states.length > 0 && folded(states.toReversed(), STATES_SHOWN, shown => table(['State of', 'Revision', 'Machine', 'Remark', 'To open it'], shown.map(state => ({
 			key: `${state.at} ${state.machine}`,
-			cells: [[new Date(state.at).toLocaleString(undefined, { timeZoneName: 'short' }), ' ', muted('(', time(state.at), ')')], `${state.revision}`,
+			cells: [[date(state.at), ' ', muted('(', time(state.at), ')')], `${state.revision}`,
 				cluster.nameOf(state.machine), state.remark, command(`ployzctl branch ${namespace} earlier --at ${state.at}`)],
-		})))));
+		})))),
+	]);
+}
+
+/** @param {Cluster} cluster @param {Copy} copy @param {number} index */
+function copyRow(cluster, copy, index) {
+	const snapshot = copy.state === 'snapshot' && copy.copy?.capture?.name;
+	const state = copy.state === 'unreachable' ? 'live, but unreachable' : copy.state;
+	const restorable = snapshot && !copy.next && !flaw(copy);
+
+	return { key: `${index}`, cells: [snapshot ? `snapshot ${snapshot}` : state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)), [
+		copy.remark ? h('div', { class: 'remark' }, failure(cluster, copy.remark, copy.next)) : flaw(copy) && muted(`it ${flaw(copy)}`),
+		restorable && command(`ployzctl volume restore ${copy.namespace}/${copy.volume} ${snapshot}`),
+	]] };
 }
 
 /** @param {Cluster} cluster @param {string} namespace @param {string} name @returns {View} */
@@ -156,14 +177,8 @@ function volumeView(cluster, namespace, name) {
 		content: [
 			heading(title, ['For its size, run ', command(`ployzctl volume show ${namespace}/${name}`)]),
 			section('Protection', volumeTable(cluster, records.map(volume => ({ namespace, volume })))),
-			section('Copies', loaded(cluster, topic('copies'), ({ copies }) => table(['Copy', 'Machine', 'Taken', 'To return to it'],
-				copies.filter(copy => copy.namespace === namespace && copy.volume === name).map((copy, i) => {
-					const snapshot = copy.state === 'snapshot' && copy.copy?.capture?.name;
-					const state = copy.state === 'unreachable' ? 'live, but unreachable' : copy.state;
-
-					return { key: `${i}`, cells: [snapshot ? `snapshot ${snapshot}` : state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)),
-						flaw(copy) ? muted(`it ${flaw(copy)}`) : snapshot && command(`ployzctl volume restore ${namespace}/${name} ${snapshot}`)] };
-				})))),
+			section('Copies', loaded(cluster, topic('copies'), ({ copies }) => table(['Copy', 'Machine', 'Taken', 'To use it'],
+				copies.filter(copy => copy.namespace === namespace && copy.volume === name).map((copy, i) => copyRow(cluster, copy, i))))),
 			section('Earlier states', stateTable(cluster, namespace, name)),
 			section('Moves', loaded(cluster, topic('moves', namespace, name), moves => !moves.length ? empty('The volume has never moved.')
 				: table(['What', 'Outcome', 'Evidence', 'Who', 'When'], moves.toReversed().map((move, i) => ({

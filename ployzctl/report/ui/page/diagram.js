@@ -2,31 +2,26 @@
 import { h, svg } from './dom.js';
 import { outside } from './parts.js';
 
-const WIDTH = 264, HEIGHT = 56, GAP_X = 96, GAP_Y = 14, TOP = 30, CHARACTERS = 30;
+const WIDTH = 264, HEIGHT = 56, GAP_X = 96, GAP_Y = 14, TOP = 30, TEXT_X = 22, CHARACTERS = 38;
 const NARROW = 720; // as in style.css
 
 /** @typedef {{ key: string, title: string, detail: string, tail?: string, href?: string, tone: import('./model.js').Tone, to?: string[] }} Box */
 /** @typedef {{ title: string, boxes: Box[] }} Column */
 
-/** @param {string} text @param {number} room */
-function shortened(text, room) {
-	return text.length > room ? `${text.slice(0, room - 1)}…` : text;
-}
-
 /** A tail that is too long loses its beginning, because an image's name and tag are at its end. @param {Box} box */
 function detailOf({ detail, tail }) {
-	const room = CHARACTERS + 8, left = Math.max(room - detail.length - 3, 2);
+	const left = Math.max(CHARACTERS - detail.length - 3, 2);
 
-	if (!tail) return shortened(detail, room);
+	if (!tail) return detail;
 	const name = tail.replace(/(@sha256:[0-9a-f]{7})[0-9a-f]+$/, '$1');
 	return `${detail} · ${name.length > left ? `…${name.slice(1 - left)}` : name}`;
 }
 
-/** @param {Box} box */
-function titleOf({ title, href }) {
-	const text = svg('text', { class: 'name', x: 22, y: 24 }, shortened(title, CHARACTERS));
-
-	return href ? svg('a', outside(href), text) : text;
+/** Unlike the text of SVG, that of HTML can end at the edge of its box. @param {Box} box */
+function textOf(box) {
+	return svg('foreignObject', { x: TEXT_X, y: 8, width: WIDTH - TEXT_X - 8, height: HEIGHT - 12 },
+		h('div', { class: 'name' }, box.href ? h('a', outside(box.href), box.title) : box.title),
+		h('div', { class: 'detail' }, detailOf(box)));
 }
 
 /** @param {Column[]} columns */
@@ -51,8 +46,7 @@ function drawing(columns) {
 			svg('title', {}, `${box.title}: ${[box.detail, box.tail].filter(Boolean).join(' · ')}`),
 			svg('rect', { class: 'box', width: WIDTH, height: HEIGHT, rx: 8 }),
 			svg('rect', { class: 'edge', x: 8, y: 10, width: 4, height: HEIGHT - 20, rx: 2 }),
-			titleOf(box),
-			svg('text', { class: 'detail', x: 22, y: 42 }, detailOf(box)))));
+			textOf(box))));
 }
 
 /** On a narrow screen, the columns are below each other, without lines. @param {string} label @param {Column[]} all */

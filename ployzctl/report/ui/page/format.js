@@ -49,6 +49,11 @@ export function relative(ms) {
 	return ahead > CLOCK_MS ? `in ${span(ahead)}` : `${span(Math.max(-ahead, 0))} ago`;
 }
 
+/** The date and the time, in the reader's time zone. @param {string} when RFC 3339 */
+export function date(when) {
+	return new Date(when).toLocaleString(undefined, { timeZoneName: 'short' });
+}
+
 /** @param {number} count */
 export function bytes(count) {
 	const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
@@ -62,6 +67,17 @@ export function bytes(count) {
 export function visible(text) {
 	return text.replace(/(?!\t)[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/gu,
 		character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+/** Removes the codes with which a program colours its output, or clears the rest of a line. @param {string} text */
+export function uncoloured(text) {
+	// eslint-disable-next-line no-control-regex -- the codes begin with ESC
+	return text.replace(/\x1b\[[\d;:]*[mK]/g, '');
+}
+
+/** Joins words as in "a, b and c". @param {string[]} words */
+export function listed(words) {
+	return new Intl.ListFormat('en-GB').format(words);
 }
 
 /** Orders m2 before m10. */

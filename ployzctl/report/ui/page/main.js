@@ -28,15 +28,21 @@ const VIEWS = new Map([
 	['certificates', { label: 'Certificates', view: certificatesView }],
 ]);
 const root = /** @type {HTMLElement} */ (document.getElementById('page'));
+/** @type {Map<string, number>} entry of the browser's history → how far its view was scrolled */
+const positions = new Map();
 let timer = 0, noteTimer = 0, drawnMs = 0;
+let entry = '';
+/** @type {number | undefined} The position to which the view returns as soon as it is long enough. */
+let pendingPosition;
 
 // --- the address
 
 function here() {
 	const [path, query] = location.hash.slice(1).split('?');
 	const [name = 'cluster', ...words] = path.split('/').filter(Boolean);
+	const valid = words.every((word, i) => /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/.test(word) || (name === 'logs' && i === 2 && /^\d{1,4}$/.test(word)));
 
-	return { name, valid: words.every(word => /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/.test(word)), path: words, query: new URLSearchParams(query) };
+	return { name, valid, path: words, query: new URLSearchParams(query) };
 }
 
 // The token leaves the address at once, so that the address of a view can be shown to others. Each port has its own storage.
@@ -45,9 +51,23 @@ function takeToken() {
 
 	if (given) {
 		localStorage.setItem('token', given);
-		history.replaceState(null, '', '#/');
+		history.replaceState(history.state, '', '#/');
 	}
 	return localStorage.getItem('token') ?? '';
+}
+
+// A link makes an entry without a state, so one that has a state was reached with Back or Forward.
+function enterEntry() {
+	positions.set(entry, pendingPosition ?? scrollY);
+	if (!history.state) history.replaceState(crypto.randomUUID(), '');
+	entry = history.state;
+	pendingPosition = positions.get(entry);
+}
+
+function restorePosition() {
+	if (pendingPosition === undefined) return;
+	scrollTo(0, pendingPosition);
+	if (!root.querySelector('[data-loading]')) pendingPosition = undefined;
 }
 
 // --- the frame
@@ -61,6 +81,7 @@ function staleness(state) {
 		return ['There is no connection to ployzctl. ', store.lastEventMs > 0 && ['This is the state of ', time(store.lastEventMs), '. '],
 			'If the command has ended, run it again, and open its new address: ', command('ployzctl ui')];
 	}
+	if (store.connection === 'moving') return ['ployzctl ', store.refusal, '. It keeps trying. ', store.lastEventMs > 0 && ['This is the state of ', time(store.lastEventMs), '.']];
 	if (value?.mirror) return `The store does not answer. This is the last state that machine ${state.nameOf(store.machine)} knows.`;
 	if (error) return ['The cluster cannot be checked: ', failure(state, error, next)];
 	if (lost) return `Changes do not reach this page: ${state.named(lost)}.`;
@@ -112,7 +133,7 @@ function draw() {
 		header(address.name, overall, state.status?.cluster),
 		h('main', { class: stale ? 'stale' : null },
 			h('div', { class: 'alerts', 'data-key': 'alerts' }, stale && notice('warn', h('b', {}, 'Out of date. '), stale), address.name !== 'cluster' && silentMachines(state)),
-			h('div', { 'data-key': [address.name, address.path[0]].join('/') }, view.content)),
+			h('div', { 'data-key': address.name }, view.content)),
 		h('footer', {}, 'This page only reads', store.machine && `, through machine ${state.nameOf(store.machine)}`, store.operator && ` as operator ${state.nameOf(store.operator)}`, '.'),
 	]);
 	for (const field of root.querySelectorAll('select, input')) {
@@ -121,6 +142,7 @@ function draw() {
 		if ('value' in field && wanted !== null && field.value !== wanted) field.value = wanted;
 	}
 	if (atEnd) root.querySelector('.log')?.scrollTo(0, 1e9);
+	restorePosition();
 	announce(overall.label);
 	drawnMs = performance.now();
 }
@@ -160,21 +182,27 @@ root.addEventListener('input', ({ target }) => {
 	if (target instanceof HTMLSelectElement) {
 		location.hash = target.value;
 	} else if (target instanceof HTMLInputElement) {
-		history.replaceState(null, '', `${location.hash.split('?')[0]}?${new URLSearchParams({ filter: target.value })}`);
+		history.replaceState(history.state, '', `${location.hash.split('?')[0]}?${new URLSearchParams({ filter: target.value })}`);
 		draw();
 	}
 });
 
 window.addEventListener('hashchange', ({ oldURL, newURL }) => {
+	const isChoosing = document.activeElement instanceof HTMLSelectElement;
+
+	enterEntry();
+	const returns = pendingPosition !== undefined;
 	start(takeToken(), drawSoon);
 	draw();
-	if (oldURL.split('?')[0] === newURL.split('?')[0] || document.activeElement instanceof HTMLSelectElement) return;
-	scrollTo(0, 0);
+	if (oldURL.split('?')[0] === newURL.split('?')[0] || (isChoosing && document.activeElement instanceof HTMLSelectElement)) return;
+	if (!returns) scrollTo(0, 0);
 	root.querySelector('h1')?.focus({ preventScroll: true });
 });
 
 window.addEventListener('resize', drawSoon);
 
+history.scrollRestoration = 'manual';
+enterEntry();
 start(takeToken(), drawSoon);
 draw();
 setInterval(drawSoon, 1000);

@@ -3,7 +3,9 @@ import { diagram } from './diagram.js';
 import { h } from './dom.js';
 import { bytes, counted, now } from './format.js';
 import { readiness } from './model.js';
-import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, outside, routeUrl, section, table, time, unknownNamespace } from './parts.js';
+import {
+	badge, command, copyable, empty, expiry, failedMark, failedNotice, folded, heading, link, loaded, muted, notice, outside, routeUrl, section, table, time, unknownNamespace,
+} from './parts.js';
 import { plot } from './plot.js';
 import { entries, store, topic } from './store.js';
 /** @import { Address, Cluster, Head, Point, Replica, Route, Start, State, View } from './model.js' */
@@ -23,11 +25,21 @@ function namespaceState({ status, replicas }, namespace) {
 	return fails ? { label: `site fails, ${state.label}`, tone: 'bad' } : state;
 }
 
-/** @param {Route} route */
-function routeLink(route) {
-	const url = routeUrl(route);
+/** @param {string} namespace @param {Route} route */
+function routeLink(namespace, { key, options }) {
+	const url = routeUrl(namespace, key);
 
-	return url ? h('a', outside(url), route.key) : route.key;
+	return [url ? h('a', outside(url), key) : key, options?.redirect && muted(' (redirect)')];
+}
+
+/** A browser finds only the hosts below .localhost without DNS. @param {Head} head */
+function unresolvedHosts({ namespace, routes = [] }) {
+	const gateway = topic('urls').value;
+	const url = routes.map(({ key }) => URL.parse(routeUrl(namespace, key) ?? '')).find(other => other && /[a-z]$/.test(other.hostname) && !/(^|\.)localhost$/.test(other.hostname));
+
+	if (!store.settings.development || !url || !gateway) return null;
+	return h('p', { class: 'muted' }, `In a development cluster, the link to ${url.hostname} needs a line in /etc/hosts, unlike a host below .localhost. Without one, run `,
+		copyable(`curl ${url.protocol === 'https:' ? `-k --connect-to ::${gateway.https}` : `--connect-to ::${gateway.http}`} ${url.origin}/`));
 }
 
 /** @param {Cluster['nameOf']} nameOf @param {string} namespace */
@@ -38,7 +50,7 @@ function publishedPorts(nameOf, namespace) {
 
 /** @param {Cluster['nameOf']} nameOf @param {Head} head */
 function hosts(nameOf, { namespace, routes = [] }) {
-	const all = [...routes.map(routeLink), ...publishedPorts(nameOf, namespace).map(({ label, where }) => `${label} ${where}`)];
+	const all = [...routes.map(route => routeLink(namespace, route)), ...publishedPorts(nameOf, namespace).map(({ label, where }) => `${label} ${where}`)];
 
 	if (!all.length) return muted('none');
 	return [all[0], all.length > 1 && muted(` and ${all.length - 1} more`)];
@@ -52,10 +64,10 @@ export function namespaceTable(cluster) {
 	return table(['Namespace', 'Replicas', 'Routes', 'Revision', 'Last change'], heads.map(head => ({
 		key: head.namespace,
 		cells: [
-			[link(['namespaces', head.namespace], head.namespace), head.lineage && muted(` branch of ${head.lineage.source}`)],
+			[link(['namespaces', head.namespace], head.namespace), head.lineage && muted(` branch of ${head.lineage.source}`), head.expires && h('div', { class: 'muted' }, expiry(head))],
 			badge(namespaceState(cluster, head.namespace)),
 			[hosts(nameOf, head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
-			head.revision ? link(['deploys', head.namespace], head.revision) : muted('none'),
+			[head.deploy ? link(['deploys', head.namespace, head.deploy], head.revision) : muted('none'), ' ', failedMark(cluster, head.namespace)],
 			head.revision ? [time(head.at), ` by ${nameOf(head.operator)}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
 		],
 	})));
@@ -76,10 +88,11 @@ function structure(cluster, head, replicas) {
 				const tcp = key.startsWith('tcp/'), protocol = options?.tls ? 'https' : 'http';
 				const held = paused && !tcp;
 				const fails = cluster.status?.problems.some(({ kind, object }) => SITE_KINDS.includes(kind ?? '') && object === `${namespace}/${key}`);
-				const tone = fails ? 'bad' : stateOf(service).tone;
+				const served = options?.redirect ? 'good' : stateOf(service).tone, tone = fails ? 'bad' : served;
+				const target = options?.redirect ? `redirects to ${options.redirect}` : `to ${service}`;
 
-				return { key: `route ${key}`, title: key, href: routeUrl({ key, options }), detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}${fails ? ': failing' : ''}`,
-					tone: held ? 'warn' : tone, to: [`service ${service}`] };
+				return { key: `route ${key}`, title: key, href: routeUrl(namespace, key), detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} ${target}${fails ? ': failing' : ''}`,
+					tone: held ? 'warn' : tone, to: options?.redirect ? [] : [`service ${service}`] };
 			}), ...ports.map(({ label, service, where }) => ({
 				key: `port ${service} ${label}`, title: label, detail: `to ${service} ${where}`, tone: stateOf(service).tone, to: [`service ${service}`],
 			}))],
@@ -123,7 +136,7 @@ function replicaTable(cluster, replicas) {
 		({ namespace, service, slot, machine, state, fact }) => ({
 			key: `${service}/${slot}`,
 			cells: [
-				[`${service}/${slot} `, h('a', { href: address(['logs', namespace, service], { filter: `${service}/${slot} ` }) }, 'logs')],
+				[`${service}/${slot} `, link(['logs', namespace, service, slot], 'logs')],
 				[badge(state), state.reason && h('div', { class: 'muted' }, cluster.named(state.reason))],
 				cluster.nameOf(machine),
 				reason(cluster, namespace, placed.get(`${service}/${slot}/${machine}`)),
@@ -189,19 +202,20 @@ export function namespaceView(cluster, { path: [namespace] }) {
 	const head = cluster.heads.find(other => other.namespace === namespace);
 	const replicas = cluster.replicas.get(namespace) ?? [];
 
-	if (!namespace) return { title: 'Namespaces', topics: ['ports'], content: [heading('Namespaces', counted(cluster.heads.length, 'namespace')), namespaceTable(cluster)] };
+	if (!namespace) return { title: 'Namespaces', topics: ['ports', 'urls'], content: [heading('Namespaces', counted(cluster.heads.length, 'namespace')), namespaceTable(cluster)] };
 	if (!head) return unknownNamespace(namespace);
 	return {
 		title: namespace,
-		topics: ['ports', head.revision ? `layout/${namespace}` : '', head.routes ? `traffic/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
+		topics: ['ports', 'urls', head.revision ? `layout/${namespace}` : '', head.routes ? `traffic/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
 		content: [
 			heading(namespace, head.revision ? [
-				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,
-				head.lineage && [' · branch of ', link(['namespaces', head.lineage.source], head.lineage.source)],
+				link(['deploys', namespace, head.deploy ?? ''], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,
+				head.lineage && [' · branch of ', link(['namespaces', head.lineage.source], head.lineage.source)], head.expires && [' · ', expiry(head)],
 			] : 'Nothing is committed yet.', badge(namespaceState(cluster, namespace))),
 			head.open && notice('busy', `Deploy ${head.open.deploy} is open. `, link(['deploys', namespace, head.open.deploy], 'Follow it')),
+			!head.open && failedNotice(cluster, head),
 			isPaused(namespace) && notice('warn', 'The routes show a maintenance page. To end that, run ', command(`ployzctl route resume ${namespace}`)),
-			section('Structure', structure(cluster, head, replicas)),
+			section('Structure', structure(cluster, head, replicas), unresolvedHosts(head)),
 			head.routes && section('Requests', traffic(cluster, namespace)),
 			replicas.length > 0 && [section('Replicas', replicaTable(cluster, replicas)), section('Usage', usage(cluster, head))],
 		],

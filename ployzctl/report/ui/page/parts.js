@@ -1,13 +1,14 @@
 // The pieces that several views have.
 import { h } from './dom.js';
-import { relative } from './format.js';
-import { store } from './store.js';
+import { date, relative } from './format.js';
+import { failedRelease } from './model.js';
+import { store, topic } from './store.js';
 /** @import { Child } from './dom.js' */
-/** @import { Cluster, Item, Route, State, Tone } from './model.js' */
+/** @import { Cluster, Head, Item, State, Tone } from './model.js' */
 
 /** @param {(string | number)[]} path @param {Record<string, string>} [query] */
 export function address(path, query) {
-	return `#/${path.map(encodeURIComponent).join('/')}${query ? `?${new URLSearchParams(query)}` : ''}`;
+	return `#/${path.map(encodeURIComponent).join('/')}${query && Object.keys(query).length ? `?${new URLSearchParams(query)}` : ''}`;
 }
 
 /** @param {(string | number)[]} path @param {Child} text */
@@ -32,20 +33,40 @@ export function muted(...text) {
 
 /** @param {string | number | undefined} when RFC 3339, or milliseconds since the epoch */
 export function time(when) {
-	const date = new Date(when ?? NaN);
+	const moment = new Date(when ?? NaN);
 
-	if (Number.isNaN(date.getTime())) return muted('unknown');
-	return h('time', { datetime: date.toISOString(), title: date.toString() }, relative(date.getTime()));
+	if (Number.isNaN(moment.getTime())) return muted('unknown');
+	return h('time', { datetime: moment.toISOString(), title: moment.toString() }, relative(moment.getTime()));
+}
+
+/** The date on which a branch is deleted. @param {Head} head */
+export function expiry({ expires }) {
+	return expires && h('span', { class: 'expiry' }, `deleted with its data on ${date(expires)}, unless it is deployed again`);
+}
+
+/** Links to the namespace's last release, if that has failed. @param {Cluster} cluster @param {string} namespace */
+export function failedMark({ status }, namespace) {
+	const failed = failedRelease(status, namespace);
+
+	return failed && h('a', { class: 'failed', href: address(['deploys', namespace, failed.deploy]) }, badge({ label: `last ${failed.verb ?? 'deploy'} failed`, tone: 'warn' }));
+}
+
+/** The same with an explanation. @param {Cluster} cluster @param {Head} head */
+export function failedNotice({ status }, { namespace, services, revision }) {
+	const failed = failedRelease(status, namespace);
+
+	return failed && notice('warn', `The last ${failed.verb ?? 'deploy'} of namespace ${namespace} failed `, time(failed.time),
+		services ? `; revision ${revision} stays in use. ` : '; nothing runs. ', link(['deploys', namespace, failed.deploy], 'Show its changes and its output'));
 }
 
 /** A button that copies its text. @param {string} text */
-function copyable(text) {
+export function copyable(text) {
 	return h('button', { type: 'button', class: 'command', 'data-copy': true, title: 'Copy the command' }, h('code', {}, text));
 }
 
 /** A command that acts on the cluster of this page, whatever the default context of the terminal is. @param {string} text */
 export function command(text) {
-	const { option } = store;
+	const option = store.settings.option ?? '';
 	const quoted = /^[\w@+=:,./-]+$/.test(option) ? option : `'${option.replaceAll("'", "'\\''")}'`;
 
 	return copyable(option ? text.replace(/^ployzctl /, () => `ployzctl ${quoted} `) : text);
@@ -145,11 +166,13 @@ export function problemList(cluster, items) {
 	return folded(items, 5, some => h('ul', { class: 'card problems' }, some.map(item => problemItem(cluster, item))));
 }
 
-/** Returns the address of a route for a browser, unless it has no single host. @param {Omit<Route, 'service'>} route */
-export function routeUrl({ key, options }) {
-	const [, host, path] = key.match(/^([a-z0-9][a-z0-9.-]*)(\/.*)$/s) ?? [];
+/** Returns the address of a route for a browser, unless it has no single host. Needs the topic `urls`. @param {string} namespace @param {string} key */
+export function routeUrl(namespace, key) {
+	const url = URL.parse(topic('urls').value?.routes[`${namespace}/${key}`] ?? '');
 
-	return host && host !== 'tcp' && host !== 'tls' ? `${options?.tls ? 'https' : 'http'}://${host}${encodeURI(path)}` : undefined;
+	if (!url || !/^https?:$/.test(url.protocol) || !/^[a-z0-9]/.test(url.hostname)) return undefined;
+	if (url.hostname.endsWith('.localhost') && store.settings.lab_ports[url.protocol]) url.port = `${store.settings.lab_ports[url.protocol]}`;
+	return url.href;
 }
 
 /** The attributes of a link to a site, which learns nothing of this page. @param {string} href */

@@ -18,7 +18,7 @@ function row(cluster, { name, times, command: words, paused, next_s: next, runs 
 			[name, h('div', { class: 'muted' }, words && !name.includes('/') ? h('code', {}, cluster.named(words.join(' '))) : 'job')],
 			times?.every ? `every ${times.every}` : [h('code', {}, times?.cron), ` ${times?.zone ?? 'UTC'}`],
 			!last ? muted('none yet') : [
-				badge({ label: last.outcome, tone: TONES[last.outcome] ?? 'unknown' }), ' ', time(last.due_s * 1000),
+				badge({ label: last.outcome, tone: TONES[last.outcome] ?? 'unknown' }), ' ', time(last.due_s * 1000), last.machine && ` on ${cluster.nameOf(last.machine)}`,
 				last.reason && h('div', { class: 'muted' }, cluster.named(last.reason)),
 				last.outcome === 'failed' && h('div', {}, command(`ployzctl schedule show ${name}`)),
 			],

@@ -1,12 +1,13 @@
 // Reads the stream of events from ployzctl, and keeps what they say.
-import { now, setClock } from './format.js';
+import { now, setClock, uncoloured } from './format.js';
 /** @import { Head, Member, Region, Instances, Deploy, Line, Usage, Topics } from './model.js' */
 
 const RETRY_MS = 1000;
+const FIRST_RETRY_MS = 50; // the answer tells why an open stream has ended
 const SILENCE_MS = 5000; // ployzctl sends an event every second
 const TOO_MANY_PAGES = 429;
 const MOVING = 503;
-const LINES_MAX = 2000;
+export const LINES_MAX = 2000; // tail.c reads one more of a replica
 const SAMPLES_MAX = 1800;
 
 /** @typedef {{ schema: string, value: unknown }} Entry */
@@ -17,16 +18,23 @@ const SAMPLES_MAX = 1800;
  * @property {boolean} loaded
  * @property {string | null} error Why the entries may be out of date.
  */
+/**
+ * @typedef {object} Settings
+ * @property {string | null} option With this option, a command reaches the same cluster.
+ * @property {boolean} development
+ * @property {Record<string, number>} lab_ports protocol → the port on this computer that leads to the gateway of a lab, or 0
+ */
 /** @typedef {{ ms: number, cpu: number | null, memory: number | null }} Sample */
 /**
- * @typedef {{ type: 'hello', page: string, machine: string, operator: string | null, option: string | null }
+ * @typedef {{ type: 'hello', page: string, machine: string, operator: string | null, settings: Settings }
  *   | { type: 'beat' }
  *   | { type: 'feed', feed: FeedName, state: 'loading' | 'live' | 'lost', error: string | null }
  *   | { type: 'entry', feed: FeedName, subject: string } & Entry
  *   | { type: 'topic', key: string, value?: unknown, error?: string, next?: string | null }
  *   | { type: 'reach', unreachable: string[] }
- *   | { type: 'line', value: Line, dropped: number }
- *   | { type: 'source', machine: string, error: string | null }} Event
+ *   | LogEvent} Event
+ * @typedef {{ key: string } & ({ type: 'line', value: Line } | { type: 'dropped', count: number }
+ *   | { type: 'source', machine: string, error: string | null })} LogEvent
  * @typedef {'intent' | 'facts' | 'deploys'} FeedName
  */
 
@@ -36,15 +44,15 @@ function newFeed() {
 }
 
 export const store = {
-	/** @type {'connecting' | 'open' | 'lost' | 'refused'} */
+	/** @type {'connecting' | 'open' | 'lost' | 'moving' | 'refused'} While it is moving, ployzctl has lost its machine. */
 	connection: 'connecting',
-	/** The server's reason for a refusal. */
+	/** The server's reason for refusing the stream. */
 	refusal: '',
 	lastEventMs: 0,
 	machine: '',
 	operator: '',
-	/** With this option, a command reaches the same cluster. */
-	option: '',
+	/** @type {Settings} */
+	settings: { option: null, development: false, lab_ports: {} },
 	feeds: { intent: newFeed(), facts: newFeed(), deploys: newFeed() },
 	/** @type {Map<string, { value?: unknown, error?: string, next?: string | null, ms: number }>} `ms` is the time of the last value. */
 	topics: new Map(),
@@ -54,7 +62,10 @@ export const store = {
 		/** @type {(Line & { number: number })[]} */
 		lines: [],
 		count: 0,
+		/** The lines that ployzctl could not send in time. */
 		dropped: 0,
+		/** Whether older lines have made room for newer ones. */
+		overflowed: false,
 		/** @type {Map<string, string | null>} machine → why it sends no output */
 		sources: new Map(),
 		/** @type {Set<string>} The machines that have not answered at some time, so that lines may be lost. */
@@ -123,7 +134,7 @@ function takeState(feed, state, error) {
 }
 
 function clearLog() {
-	Object.assign(store.log, { lines: [], dropped: 0, sources: new Map(), interrupted: new Set() });
+	Object.assign(store.log, { lines: [], dropped: 0, overflowed: false, sources: new Map(), interrupted: new Set() });
 }
 
 /** @param {Event} event */
@@ -131,7 +142,7 @@ function take(event) {
 	switch (event.type) {
 	case 'hello':
 		page = event.page;
-		Object.assign(store, { connection: 'open', machine: event.machine, operator: event.operator ?? '', option: event.option ?? '', unreachable: new Set() });
+		Object.assign(store, { connection: 'open', machine: event.machine, operator: event.operator ?? '', settings: event.settings, unreachable: new Set() });
 		clearLog();
 		sendWatched();
 		break;
@@ -152,15 +163,26 @@ function take(event) {
 		for (const machine of event.unreachable) if (store.log.sources.has(machine)) store.log.interrupted.add(machine);
 		break;
 	case 'line':
-		if (!watched.some(key => [`logs/${event.value.namespace}`, `logs/${event.value.namespace}/${event.value.service}`].includes(key))) break;
-		store.log.lines.splice(placeOf(event.value.written), 0, { ...event.value, number: store.log.count++ });
-		if (store.log.lines.length > LINES_MAX) store.log.lines.shift();
-		store.log.dropped = event.dropped;
-		break;
+	case 'dropped':
 	case 'source':
-		store.log.sources.set(event.machine, event.error);
-		if (event.error) store.log.interrupted.add(event.machine);
+		if (watched.includes(event.key)) takeLog(event);
 		break;
+	}
+}
+
+/** @param {LogEvent} event */
+function takeLog(event) {
+	const { log } = store;
+
+	if (event.type === 'line') {
+		log.lines.splice(placeOf(event.value.written), 0, { ...event.value, message: uncoloured(event.value.message ?? ''), number: log.count++ });
+		log.overflowed ||= log.lines.length > LINES_MAX;
+		if (log.lines.length > LINES_MAX) log.lines.shift();
+	} else if (event.type === 'dropped') {
+		log.dropped += event.count;
+	} else {
+		log.sources.set(event.machine, event.error);
+		if (event.error) log.interrupted.add(event.machine);
 	}
 }
 
@@ -193,7 +215,7 @@ export function watch(keys) {
 	if (!dropped.length && keys.length === watched.length) return;
 	for (const key of dropped) {
 		store.topics.delete(key);
-		if (key.startsWith('logs/')) clearLog();
+		if (key.startsWith('logs/') || key.startsWith('output/')) clearLog();
 		if (key.startsWith('deploys/')) store.feeds.deploys = newFeed();
 		if (key.startsWith('usage/')) counters.clear();
 	}
@@ -204,9 +226,8 @@ export function watch(keys) {
 /** Resolves to the status of a refusal. @param {AbortController} controller */
 async function read(controller) {
 	const response = await get('stream', controller.signal);
-	if (response.status === MOVING) throw new Error('ployzctl is connecting to another host');
 	if (!response.ok || !response.body) {
-		Object.assign(store, { connection: 'refused', refusal: (await response.text()).trim() });
+		Object.assign(store, { connection: response.status === MOVING ? 'moving' : 'refused', refusal: (await response.text()).trim() });
 		return response.status;
 	}
 	const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -226,13 +247,16 @@ async function read(controller) {
 async function connect() {
 	if (stream || document.hidden) return;
 	stream = new AbortController();
+	const beganMs = performance.now();
+	let delayMs = RETRY_MS;
 	const status = await read(stream).catch(() => {
+		if (store.connection === 'open' && performance.now() - beganMs > RETRY_MS) delayMs = FIRST_RETRY_MS;
 		store.connection = document.hidden ? 'connecting' : 'lost';
 	});
 	stream.abort();
 	stream = null;
 	changed();
-	if (store.connection !== 'refused' || status === TOO_MANY_PAGES) setTimeout(connect, RETRY_MS);
+	if (store.connection !== 'refused' || status === TOO_MANY_PAGES) setTimeout(connect, delayMs);
 }
 
 /** Opens the stream, or opens it again with another token. @param {string} secret @param {() => void} onChange */

@@ -2,10 +2,12 @@
 import { h, svg } from './dom.js';
 import { duration, now } from './format.js';
 import { instanceState, isRestarting } from './model.js';
-import { badge, folded, muted } from './parts.js';
+import { badge, folded, muted, time } from './parts.js';
 /** @import { Cluster, Deploy, Start, State } from './model.js' */
 
 const RUNNING = ['planning', 'starting', 'committing', 'cleaning'];
+/** @type {Record<string, State>} How a phase has ended if one of these follows it. */
+const ENDS = { cleanup_pending: { label: 'incomplete', tone: 'warn' }, unknown: { label: 'unknown', tone: 'unknown' } };
 
 /** @param {Deploy} deploy */
 export function isRunning(deploy) {
@@ -37,7 +39,8 @@ function slotBar(cluster, deploy, start, end) {
 	if (start.ready_ms !== undefined) {
 		return { key, label, from: start.started_ms, to: start.ready_ms, state: fact && isRestarting(fact) ? instanceState(fact) : { label: 'ready', tone: 'good' } };
 	}
-	if (!isRunning(deploy) && start.started_ms !== undefined) return { key, label, from: start.started_ms, to: end, state: { label: 'never ready', tone: 'bad' } };
+	if (!isRunning(deploy) && !deploy.changed && start.started_ms !== undefined) return { key, label, from: start.started_ms, to: end, state: { label: 'never ready', tone: 'bad' } };
+	if (deploy.changed && !isRunning(deploy)) return { key, label, to: end, state: { label: 'not recorded', tone: 'unknown' } };
 	if (!isRunning(deploy) || !fact || !last) return { key, label, to: end, state: { label: isRunning(deploy) ? 'waiting' : 'not started', tone: 'idle' } };
 	const reached = last.elapsed_ms + Date.parse(fact.since ?? '') - Date.parse(last.at);
 	return { key, label, from: last.elapsed_ms, to: fact.state === 'ready' && reached < end ? reached : end, state: instanceState(fact) };
@@ -58,10 +61,12 @@ function row({ key, label, from, to, state }, end) {
 
 /** @param {Cluster} cluster @param {Deploy} deploy */
 export function timeline(cluster, deploy) {
-	const { phases = [], starts = [] } = deploy;
+	const { starts = [] } = deploy;
+	const phases = deploy.phases?.slice(0, deploy.own_phases) ?? [], later = deploy.phases?.slice(phases.length) ?? [];
 	const last = phases.at(-1);
 	if (!last) return muted('The record has no phases.');
-	const halted = halt(cluster, deploy);
+	/** @type {State | undefined} */
+	const halted = later.length ? { label: 'interrupted', tone: 'unknown' } : halt(cluster, deploy);
 	const end = Math.max(last.elapsed_ms + (isRunning(deploy) && !halted ? Math.max(now() - Date.parse(last.at), 0) : 0), 1);
 	/** @type {Bar[]} */
 	const bars = phases.flatMap(({ phase, elapsed_ms: from }, i) => {
@@ -69,14 +74,15 @@ export function timeline(cluster, deploy) {
 		/** @type {State} */
 		let state = halted ?? { label: 'running', tone: 'busy' };
 
-		if (next) state = RUNNING.includes(next.phase) || next.phase === 'done' ? { label: 'done', tone: 'good' } : { label: 'failed', tone: 'bad' };
-		return RUNNING.includes(phase) ? [{ key: `${i}`, label: phase, from, to: next?.elapsed_ms ?? end, state }] : [];
+		if (next) state = RUNNING.includes(next.phase) || next.phase === 'done' ? { label: 'done', tone: 'good' } : ENDS[next.phase] ?? { label: 'failed', tone: 'bad' };
+		return RUNNING.includes(phase) ? [{ key: `${i}`, label: phase, from: !next && later.length ? undefined : from, to: next?.elapsed_ms ?? end, state }] : [];
 	});
 	/** @param {Bar[]} some */
 	const list = some => h('ul', { class: 'timeline' }, some.map(bar => row(bar, end)));
 
 	return [
 		h('h3', {}, 'Phases ', muted(duration(end))), list(bars),
+		later.map(({ at, note }) => h('p', { class: 'muted later' }, 'Later, ', time(at), note && `: ${cluster.named(note)}`)),
 		starts.length > 0 && [h('h3', {}, 'New instances'), folded(starts.map(start => slotBar(cluster, deploy, start, end)), 20, list)],
 	];
 }
