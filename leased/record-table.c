@@ -152,6 +152,14 @@ static void list(struct record_index *index, int64_t sequence)
 	array_add(index->records, index->n_records)->sequence = sequence;
 }
 
+static void list_once(struct record_index *index, int64_t sequence)
+{
+	for (size_t i = 0; i < index->n_records; i++)
+		if (index->records[i].sequence == sequence)
+			return;
+	list(index, sequence);
+}
+
 /* Beyond the last commits and failures, a namespace keeps a failure that no commit has followed.
  * The last release shows whether a failure is superseded. The very last record shows that a
  * namespace without either exists. */
@@ -159,7 +167,7 @@ static void select_history(const struct record_table *table, const char *ns,
 			   struct record_index *index)
 {
 	const struct settled_totals *only = ns ? map_get(&table->namespaces, ns) : NULL;
-	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT, followed = MAP_INIT;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
 	size_t commits = 0, failures = 0, others = 0;
 
 	for (size_t i = table->n_rows; i-- > 0;) {
@@ -179,9 +187,8 @@ static void select_history(const struct record_table *table, const char *ns,
 			wanted = others++ == 0;
 		if (wanted)
 			list(index, row->sequence);
-		if (wanted && failed && row->totals->release.sequence > row->sequence &&
-		    !map_put(&followed, row->totals->ns, row->totals))
-			list(index, row->totals->release.sequence);
+		if (wanted && failed && row->totals->release.sequence > row->sequence)
+			list_once(index, row->totals->release.sequence);
 	}
 }
 
@@ -212,7 +219,7 @@ void record_table_select(const struct record_table *table,
 		const struct settled_totals *totals = i->value;
 
 		if (request->releases && totals->release.failed)
-			list(index, totals->release.sequence);
+			list_once(index, totals->release.sequence);
 		if (request->counts)
 			add_counts(totals, index);
 	}

@@ -328,6 +328,7 @@ static void change(struct record_closing *closing, struct deploy *record)
 	if (closing->revision) {
 		record->revision = closing->revision;
 		record->changed = true;
+		deploy_changes_free(steal(record->changes));
 	}
 	change->phase = record->phase;
 	change->at = xstrdup(record->at);

@@ -1,8 +1,25 @@
 /* Records what a release changes, so that a failed one can be compared with the committed revision
  * (pure). */
-#include "leased/rollout/rollout.h"
+#include "leased/rollout/differences.h"
+
+#include "lib/model/namespace/outline.h"
 
 static constexpr size_t VALUE_MAX_BYTES = 256;
+
+/* Every key may read a record, so it has no value that the outline of a release lacks. */
+static char *shown(const struct difference *difference, const char *value)
+{
+	_cleanup_free_ char *start = nullptr;
+
+	if (!value)
+		return nullptr;
+	if (!outline_has(difference->part, difference->field))
+		return xstrdup("(hidden)");
+	if (strlen(value) <= VALUE_MAX_BYTES)
+		return xstrdup(value);
+	start = str_cut(value, VALUE_MAX_BYTES);
+	return xasprintf("%s… (%zu bytes)", start, strlen(value));
+}
 
 static void add(struct deploy_changes *changes, const struct difference *difference)
 {
@@ -13,8 +30,8 @@ static void add(struct deploy_changes *changes, const struct difference *differe
 	*array_add(changes->differences.items, changes->differences.count) = (struct difference){
 		.part = xstrdup(difference->part),
 		.field = xstrdup(difference->field),
-		.from = difference->from ? str_cut(difference->from, VALUE_MAX_BYTES) : nullptr,
-		.to = difference->to ? str_cut(difference->to, VALUE_MAX_BYTES) : nullptr,
+		.from = shown(difference, difference->from),
+		.to = shown(difference, difference->to),
 	};
 }
 

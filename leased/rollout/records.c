@@ -49,6 +49,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 		record->revision = next->revision;
 		record->sequence = (int64_t)sequence;
 		record->changed = true;
+		deploy_changes_free(steal(record->changes));
 		failure_set(&failure, FAILURE_CLEANUP_PENDING, NEXT_SWEEP,
 			    "deploy %s committed revision %lld, but its clean-up is pending",
 			    record->deploy, (long long)next->revision);

@@ -1,5 +1,6 @@
 /* The state of one rollout, and the operations on it that all phases share. */
 #include "leased/rollout/rollout.h"
+#include "leased/rollout/differences.h"
 #include "lib/model/problem/next.h"
 #include "lib/model/rules/safeguards.h"
 

@@ -207,11 +207,6 @@ size_t head_size(struct rollout *rollout, size_t *ret_limit);
  * effects of the plan, because the holder may exit before it stores another record. */
 void effects_update(struct rollout *rollout, enum deploy_phase phase);
 
-/* --- differences.c (pure) */
-
-/* Lists the differences of an uncommitted release in the record. */
-void differences_update(struct rollout *rollout);
-
 /* --- starts.c (pure) */
 
 /* Lists the candidates in the record. */

@@ -447,11 +447,4 @@ int namespace_report_missing(const struct snapshot *snapshot, const char *ns);
  * is no failure, because the caller's next request reports that. Returns like await_answer(). */
 int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure);
 
-/* --- creators.c */
-
-/* Both pause the schedules, and name them on stderr. With `inherit`, they pass to the session's
- * operator instead. */
-void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit);
-void creators_namespace_removed(struct ployzctl *ctl, const char *ns);
-
 #endif

@@ -1,7 +1,7 @@
 /* Deals with the schedules of an operator or a namespace that has been removed. */
 #include "lib/model/rules/protection.h"
 #include "lib/store/timetable.h"
-#include "ployzctl/core/core.h"
+#include "ployzctl/core/creators.h"
 #include "ployzctl/core/screen.h"
 
 static bool change(struct ployzctl *ctl, const char *name, enum schedule_action action)

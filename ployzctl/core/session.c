@@ -526,11 +526,16 @@ int session_move(struct ployzctl *ctl, struct failure *failure)
 {
 	int r = 0;
 
-	free(steal(ctl->options.machine));
-	find_machine(ctl);
+	/* --machine may name the lost one. */
+	if (ctl->context.machine) {
+		free(steal(ctl->options.machine));
+		find_machine(ctl);
+	}
 	r = ctl->context.network ? move_in_lab(ctl, failure) : connect_bus(ctl, failure);
 	if (r < 0)
 		return r;
+	if (!ctl->context.machine)
+		find_machine(ctl); /* names_read() frees the id that it had found for --machine */
 	names_read(ctl);
 	names_show(ctl, true);
 	return 0;

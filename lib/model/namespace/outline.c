@@ -83,3 +83,14 @@ char *outline_of(const char *text, size_t size)
 	json_object_set_new(release, "is_outline", json_true());
 	return json_text(release);
 }
+
+bool outline_has(const char *part, const char *field)
+{
+	_cleanup_free_ char *key = field ? xstrndup(field, strcspn(field, ".[")) : nullptr;
+
+	if (key && streq(part, "namespace"))
+		return strv_contains(of_manifest, key);
+	if (key && str_starts(part, "services."))
+		return strv_contains(of_service, key) || streq(key, "digest");
+	return true;
+}

@@ -21,5 +21,7 @@ DEFINE_MODEL(manifest_entry);
 /* Returns the outline of a release's text, which the caller owns. It is a release with
  * `is_outline`, and has only the keys that reports need and that cannot hold a password. */
 char *outline_of(const char *text, size_t size);
+/* Whether an outline has the key that a struct difference names. `field` may be NULL. */
+bool outline_has(const char *part, const char *field);
 
 #endif

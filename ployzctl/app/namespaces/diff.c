@@ -46,7 +46,7 @@ static int check_record(const struct records *records, const char *ns, const cha
 	if (!record->changes->revision)
 		return session_refuse(
 			FAILURE_NOT_FOUND, "run `ployzctl plan` for what it would create",
-			"cannot compare deploy %s: it was the first of namespace %s", deploy, ns);
+			"cannot compare deploy %s: namespace %s was empty before it", deploy, ns);
 	return 0;
 }
 

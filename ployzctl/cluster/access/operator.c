@@ -5,6 +5,7 @@
 #include "lib/model/recovery/offsite.h"
 #include "ployzctl/cluster/access/access.h"
 #include "ployzctl/core/context.h"
+#include "ployzctl/core/creators.h"
 
 struct operator_options {
 	char *namespaces, *branch_from;

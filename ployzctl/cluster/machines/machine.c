@@ -6,6 +6,7 @@
 #include "ployzctl/cluster/machines/machines.h"
 #include "ployzctl/core/context.h"
 #include "ployzctl/core/screen.h"
+#include "ployzctl/core/creators.h"
 #include "lib/base/previous-release.h"
 
 struct machine_options {

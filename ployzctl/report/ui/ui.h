@@ -113,6 +113,9 @@ struct uplink {
 	char *loss;	/* names the lost machine; NULL while the session has a bus */
 	bool is_wanted; /* a page has asked for a stream since the loss or the last attempt */
 	bool is_connected, is_reported, has_ended_session;
+	/* The bus of the same machine has accepted a new connection, and no probe has had an answer
+	 * since. A further timeout then shows only that meshd hangs, which the page reports. */
+	bool has_hung_daemon;
 	unsigned misses;
 	uint64_t next_attempt_usec; /* CLOCK_BOOTTIME */
 	struct timer *timer;
@@ -120,7 +123,8 @@ struct uplink {
 };
 /* The loss of the machine ends the session. */
 void uplink_start(struct uplink *uplink, struct ployzctl *ctl, struct pages *pages);
-/* Whether that is why the session has ended. If so, it continues without its bus and its pages. */
+/* Whether the loss of the machine has ended the session. If so, the session continues without its
+ * bus and its pages. */
 bool uplink_survives_end(struct uplink *uplink);
 /* Makes an attempt if one is wanted and due. It blocks while ssh connects. */
 void uplink_reconnect(struct uplink *uplink);

@@ -20,10 +20,12 @@ static void on_lost(const char *reason, void *userdata)
 static void on_probed(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
 	struct uplink *uplink = userdata;
+	const bool timed_out = failure && failure->code == FAILURE_TIMEOUT;
 
 	uplink->probe = nullptr;
 	uplink->misses = uplink->is_connected ? 0 : uplink->misses + 1;
-	if (uplink->misses >= MISSES_MAX || (failure && failure->code == FAILURE_TIMEOUT))
+	uplink->has_hung_daemon &= timed_out;
+	if (uplink->misses >= MISSES_MAX || (timed_out && !uplink->has_hung_daemon))
 		on_lost("it does not answer", uplink);
 	else
 		timer_arm(uplink->timer, PROBE_USEC);
@@ -45,6 +47,11 @@ static void on_bus_state(bool connected, void *userdata)
 	struct uplink *uplink = userdata;
 
 	uplink->is_connected = connected;
+	/* A probe that is in flight would wait for its whole time limit. */
+	if (!connected && uplink->probe) {
+		bus_request_cancelp(&uplink->probe);
+		timer_arm(uplink->timer, 0);
+	}
 }
 
 static void watch_bus(struct uplink *uplink)
@@ -86,19 +93,34 @@ bool uplink_survives_end(struct uplink *uplink)
 	return true;
 }
 
+/* Only a refusal tells more than the loss itself. */
+static void take_failure(struct uplink *uplink, const struct failure *failure, bool is_refusal)
+{
+	if (is_refusal && !streq(uplink->loss, failure->message)) {
+		free(uplink->loss);
+		uplink->loss = xstrdup(failure->message);
+		uplink->is_reported = false;
+	}
+	if (!uplink->is_reported)
+		terminal_line(stderr, "ployzctl: %s; retrying while a page is open", uplink->loss);
+	uplink->is_reported = true;
+	uplink->next_attempt_usec = boot_now_usec() + PROBE_USEC;
+}
+
 void uplink_reconnect(struct uplink *uplink)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *lost = nullptr;
+	int r = 0;
 
 	if (!uplink->is_wanted || boot_now_usec() < uplink->next_attempt_usec)
 		return;
+	lost = xstrdup(uplink->ctl->local);
+	r = session_move(uplink->ctl, &failure);
 	uplink->is_wanted = false;
-	if (session_move(uplink->ctl, &failure) < 0) {
-		if (!uplink->is_reported)
-			terminal_line(stderr, "ployzctl: %s; retrying while a page is open",
-				      uplink->loss);
-		uplink->is_reported = true;
-		uplink->next_attempt_usec = boot_now_usec() + PROBE_USEC;
+	/* The new connection may have ended while the session read its first answers. */
+	if (r < 0 || uplink->ctl->ended) {
+		take_failure(uplink, &failure, r == -EACCES);
 		return;
 	}
 	if (uplink->is_reported)
@@ -106,7 +128,8 @@ void uplink_reconnect(struct uplink *uplink)
 	else
 		terminal_line(stderr, "ployzctl: %s; the page continues through machine %s",
 			      uplink->loss, uplink->ctl->local);
-	uplink->is_reported = uplink->is_wanted = false;
+	uplink->is_reported = false;
+	uplink->has_hung_daemon = streq(lost, uplink->ctl->local);
 	free(steal(uplink->loss));
 	watch_bus(uplink);
 }

@@ -208,6 +208,8 @@ async function checkDeletedStandby() {
 	await says('a standby whose data was deleted protects nothing', 'tr[data-key^="shop/data"]', /has been deleted from the disk.*all its data/);
 	await says('that is a problem', '.overall', /^1 problem$/);
 	like((await run('ployzctl', ['status'])).out, /volume shop\/data no longer has a standby/, 'also in status');
+	// The earlier states went with that data, which is a problem for an hour unless they are deleted too.
+	await must(['volume', 'rm', 'shop/data', 'standby', '--yes']);
 	await must(['volume', 'standby', 'shop', '--on', 'm1']);
 	await says('a refresh repairs it', 'tr[data-key^="shop/data"]', /the last \d+ s of writes/);
 }

@@ -4,6 +4,7 @@ import { agrees, finish, inspect, is, like, ok, PLOYZCTL, reader } from './tap.m
 
 const COMMON = { image: 'shop:1', stop_grace: '200ms' };
 const SITE = { ...COMMON, command: ['/bin/testsvc'], ports: { http: { port: 8080 } }, ready: { http: { port: 'http', path: '/health' }, interval: '200ms' } };
+const SLOW_MS = 90000;
 const LONG_HOST = `${'w'.repeat(60)}.example.test`;
 const numbered = (count, prefix) => Array.from({ length: count }, (_, i) => `${prefix} ${i + 1}`);
 const printing = (count, line) => `i=0; while [ $i -lt ${count} ]; do i=$((i + 1)); ${line}; done`;
@@ -65,7 +66,7 @@ async function checkFailedFirst() {
 	await until('tr[data-key="first"] .failed');
 	for (const view of ['#/namespaces/first', '#/logs/first']) {
 		await show(page, view);
-		await page.getByRole('link', { name: 'Show its changes and its output' }).click();
+		await page.getByRole('link', { name: 'Show its output' }).click();
 		await agrees(`${view} leads to the output of a failed first deploy`, async () => [await messages(), numbered(14, 'cause')]);
 	}
 	await must(['ns', 'rm', 'first', '--yes']);
@@ -211,6 +212,16 @@ async function checkReadOnlyKeys() {
 	await stranger.close();
 }
 
+// The only store is on m1.
+async function checkStoreOutage() {
+	await run('ployzctl', ['deploy', '-f', manifestFile({ namespace: 'first', services: { app: { ...SITE, ...FAILING } } })]);
+	await show(page, '#/');
+	await until('tr[data-key="first"] .failed');
+	await must(['dev', 'kill', 'm1']);
+	await says('the page says that the store is down', '.alerts', /The store does not answer/, SLOW_MS);
+	is(await page.locator('tr[data-key="first"] .failed').count(), 1, 'a failed release stays marked');
+}
+
 const names = new Map((await json('machine', 'ls')).map(({ id, name }) => [id, name]));
 
 page.on('pageerror', error => errors.push(error.message));
@@ -219,5 +230,6 @@ for (const check of [checkFailedRelease, checkFailedFirst, checkHistory, checkSi
 	await check().catch(error => ok(false, `${check.name} ends`, error.message));
 }
 is([errors, ui.errors], [[], []], 'neither the page nor ployzctl has reported an error');
+await checkStoreOutage();
 await browser.close();
 finish();

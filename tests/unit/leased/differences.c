@@ -1,5 +1,5 @@
 /* Tests which differences the record of a release has. */
-#include "leased/rollout/rollout.h"
+#include "leased/rollout/differences.h"
 
 #include "tests/tap.h"
 
@@ -77,8 +77,59 @@ static void try_row(const struct row *row)
 	is(got, row->expected, row->name);
 }
 
+static const struct {
+	const char *part, *field, *expected;
+} values[] = {
+	{ "services.web", "image", "v" },
+	{ "services.web", "digest", "v" },
+	{ "services.web", "routes[0].http.port", "v" },
+	{ "services.web", "resources.memory_limit", "v" },
+	{ "services.web", nullptr, "v" },
+	{ "volumes.data", "mode", "v" },
+	{ "namespace", "reachable_from", "v" },
+	{ "namespace", "branch_env", "(hidden)" },
+	{ "services.web", "user", "(hidden)" },
+	{ "services.web", "ready.http.host", "(hidden)" },
+};
+
+/* Returns the new value that the record has of a plan with this difference. */
+static char *recorded(struct difference difference)
+{
+	_cleanup_(deploy_freep) struct deploy *record = codec_new(&deploy_schema);
+	struct rollout r = {
+		.request = &(struct deploy_request){ .verb = "deploy" },
+		.record = record,
+		.plan = &(struct plan){ .compared = true, .differences = { &difference, 1 } },
+		.base = &(struct head){ .services = &(struct head_service){ .name = "db" },
+					.n_services = 1 },
+	};
+
+	differences_update(&r);
+	return xstrdup(record->changes->differences.items[0].to);
+}
+
+static void test_values(void)
+{
+	_cleanup_free_ char *whole = xasprintf("%0256d", 0), *longer = xasprintf("%0300d", 0);
+	_cleanup_free_ char *marked = xasprintf("%s… (300 bytes)", whole);
+	_cleanup_free_ char *kept =
+		recorded((struct difference){ "services.web", "image", nullptr, whole });
+	_cleanup_free_ char *cut =
+		recorded((struct difference){ "services.web", "image", nullptr, longer });
+
+	is(kept, whole, "a value of 256 bytes is kept");
+	is(cut, marked, "a longer one is cut, and marked");
+	for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
+		_cleanup_free_ char *got = recorded((struct difference){
+			(char *)values[i].part, (char *)values[i].field, nullptr, "v" });
+
+		is(got, values[i].expected, values[i].field ?: values[i].part);
+	}
+}
+
 int main(void)
 {
+	test_values();
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		try_row(&rows[i]);
 	return tap_done();

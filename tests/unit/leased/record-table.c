@@ -48,8 +48,8 @@ static const struct {
 	const char *name, *records, *listed, *history;
 } releases[] = {
 	{ "a failed release is listed", "s1 f2", "2", "2 1" },
-	{ "only the last one", "f1 f2", "2", "2 2 1" },
-	{ "a later one ends that", "f1 s2", "", "2 1 2" },
+	{ "only the last one", "f1 f2", "2", "2 1" },
+	{ "a later one ends that", "f1 s2", "", "2 1" },
 	{ "a heal does not", "f1 h2", "1", "2 1" },
 	{ "nor does the late record of an earlier release", "f2 s1", "1", "2 1" },
 	{ "a failed heal is no release", "s1 x2", "", "2 1" },

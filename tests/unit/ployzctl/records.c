@@ -77,11 +77,11 @@ static const struct {
 
 static void try_time(size_t row)
 {
-	_cleanup_free_ char *text =
-		xasprintf("{'deploy':'d','namespace':'shop','phase':'done','at':'z','changed':%s,'"
-			  "phases':[%s]}",
-			  times[row].changed ? "true" : "false", times[row].phases);
-	_cleanup_(deploy_freep) struct deploy *record = decode(&deploy_schema, text);
+	_cleanup_(deploy_freep) struct deploy *record =
+		parsed(&deploy_schema,
+		       "{'deploy':'d','namespace':'shop','phase':'done','at':'z','changed':%s,'"
+		       "phases':[%s]}",
+		       times[row].changed ? "true" : "false", times[row].phases);
 	_cleanup_free_ char *got =
 		xasprintf("%zu %s", deploy_own_phases(record), deploy_time(record));
 

@@ -56,7 +56,7 @@ function cost(row, away, unlisted) {
 
 /** @param {Cluster} cluster */
 function recoveryTable(cluster) {
-	return loaded(cluster, topic('risk'), ({ losses = [] }) => table(['If lost', 'Stops', 'Changes', 'Recovery'],
+	return loaded(cluster, topic('risk'), ({ losses = [] }) => table(['If lost', 'Stops', 'Deploys', 'Recovery'],
 		losses.map(({ machines, services = [], changes, commands = [], complete }) => {
 			const stopped = services.filter(({ left, needs }) => !left || needs);
 
@@ -64,8 +64,9 @@ function recoveryTable(cluster) {
 				machines.map(cluster.nameOf).join(', '),
 				stopped.length ? stopped.map(({ namespace, service, routes, ports = [] }) =>
 					h('div', {}, [...routes ?? [`${namespace}/${service}`], ...ports.map(port => `port ${port.label}`)].join(', '))) : muted('nothing'),
-				changes ? 'continue' : badge({ label: 'stop', tone: 'warn' }),
-				[!complete && badge({ label: 'not everything returns', tone: 'bad' }), commands.map(line => h('div', {}, command(cluster.named(line))))],
+				changes ? 'possible' : badge({ label: 'impossible', tone: 'warn' }),
+				[commands.map(line => h('div', {}, command(cluster.named(line)))),
+					!complete && [badge({ label: 'not everything returns', tone: 'bad' }), ' See ', command(`ployzctl risk ${cluster.nameOf(machines[0])}`)]],
 			] };
 		})));
 }
@@ -77,6 +78,8 @@ function volumeRow(cluster, namespace, volume, listed) {
 	const away = listed.silent.includes(volume.machine) || !cluster.machines.has(volume.machine);
 	const row = planned(namespace, volume), loss = cost(row, away, unlisted.length > 0);
 	const unprotected = loss.tone === 'bad' && !away && !row?.refused && volume.mode !== 'shared' && cluster.machines.size > 1;
+	/** @type {State} Without the store, the machines cannot ask each other. */
+	const harm = cluster.status?.mirror ? { label: 'unknown', tone: 'unknown' } : { label: record?.state ?? '', tone: 'bad' };
 	const noBackup = volume.unsaved ? 'left out' : 'none';
 	const noCopy = away || listed.silent.length ? 'unknown' : 'none';
 
@@ -84,7 +87,7 @@ function volumeRow(cluster, namespace, volume, listed) {
 		key: `${name} ${volume.machine}`,
 		cells: [
 			link(['data', namespace, volume.name], name),
-			[cluster.nameOf(volume.machine), record && record.state !== 'live' && [' ', badge({ label: record.state, tone: 'bad' })]],
+			[cluster.nameOf(volume.machine), record && record.state !== 'live' && [' ', badge(harm)]],
 			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(noCopy),
 			[
 				standbys.map(copy => h('div', {}, `on ${cluster.nameOf(copy.machine)}, `, time(takenMs(copy)), flaw(copy) && muted(`; it ${flaw(copy)}`))),
@@ -160,6 +163,7 @@ function copyRow(cluster, copy, index) {
 	return { key: `${index}`, cells: [snapshot ? `snapshot ${snapshot}` : state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)), [
 		copy.remark ? h('div', { class: 'remark' }, failure(cluster, copy.remark, copy.next)) : flaw(copy) && muted(`it ${flaw(copy)}`),
 		restorable && command(`ployzctl volume restore ${copy.namespace}/${copy.volume} ${snapshot}`),
+		copy.state === 'standby' && !copy.remark && !flaw(copy) && muted('a failover continues with it'),
 	]] };
 }
 

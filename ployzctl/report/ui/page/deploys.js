@@ -102,11 +102,11 @@ function differenceTable(from, to, rows) {
 /** What a deploy without a commit would have changed. @param {Deploy} deploy */
 function intended({ namespace, deploy, changes }) {
 	if (!changes) return empty(`Deploy ${deploy} has committed no revision, and its record has no changes.`);
-	if (!changes.revision) return empty('It is the first deploy of this namespace, so there is no revision to compare.');
+	if (!changes.revision) return empty('The namespace was empty before this deploy, so there is nothing to compare.');
 	return [
 		differenceTable(`Revision ${changes.revision}`, 'This deploy', changes.differences ?? []),
 		h('p', { class: 'muted' }, changes.omitted && `The record omits ${counted(changes.omitted, 'further difference')}. `,
-			'As in a plan, values that may have a password are hidden. On a terminal, run ', command(`ployzctl diff ${namespace} ${deploy}`)),
+			'Every key may read the record of a deploy, so it has only values such as images, ports and limits. On a terminal, run ', command(`ployzctl diff ${namespace} ${deploy}`)),
 	];
 }
 

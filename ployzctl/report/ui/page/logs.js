@@ -70,7 +70,7 @@ export function logsView(cluster, { path, query }) {
 	const shown = lines.filter(line => line.message?.toLowerCase().includes(filter.toLowerCase()));
 	let nothing = sources.size ? 'No output yet.' : 'Loading…';
 
-	if (lines.length) nothing = 'No line matches the filter.';
+	if (lines.length) nothing = 'No line matches the filter so far.';
 	return {
 		title: `Logs of ${target}`,
 		topics: [`logs/${target}`],

@@ -83,7 +83,7 @@ function staleness(state) {
 	}
 	if (store.connection === 'moving') return ['ployzctl ', store.refusal, '. It keeps trying. ', store.lastEventMs > 0 && ['This is the state of ', time(store.lastEventMs), '.']];
 	if (value?.mirror) return `The store does not answer. This is the last state that machine ${state.nameOf(store.machine)} knows.`;
-	if (error) return ['The cluster cannot be checked: ', failure(state, error, next)];
+	if (error) return [`The cluster cannot be checked through machine ${state.nameOf(store.machine)}: `, failure(state, error, next)];
 	if (lost) return `Changes do not reach this page: ${state.named(lost)}.`;
 	return value && now() - ms > STALE_MS && ['The machines were last checked ', time(ms), '.'];
 }

@@ -152,5 +152,6 @@ export function readiness(replicas) {
 
 	if (!replicas.length) return { label: 'no replicas', tone: 'idle' };
 	if (ready === replicas.length) return { label, tone: 'good' };
+	if (replicas.every(({ state }) => state.tone === 'unknown')) return { label: 'readiness unknown', tone: 'unknown' };
 	return { label, tone: ready ? 'warn' : 'bad' };
 }

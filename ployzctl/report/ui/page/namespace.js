@@ -35,11 +35,13 @@ function routeLink(namespace, { key, options }) {
 /** A browser finds only the hosts below .localhost without DNS. @param {Head} head */
 function unresolvedHosts({ namespace, routes = [] }) {
 	const gateway = topic('urls').value;
-	const url = routes.map(({ key }) => URL.parse(routeUrl(namespace, key) ?? '')).find(other => other && /[a-z]$/.test(other.hostname) && !/(^|\.)localhost$/.test(other.hostname));
+	const urls = [...new Set(routes.map(({ key }) => URL.parse(routeUrl(namespace, key) ?? '')?.origin))].flatMap(origin => origin ? [new URL(origin)] : [])
+		.filter(({ hostname }) => /[a-z]$/.test(hostname) && !/(^|\.)localhost$/.test(hostname));
 
-	if (!store.settings.development || !url || !gateway) return null;
-	return h('p', { class: 'muted' }, `In a development cluster, the link to ${url.hostname} needs a line in /etc/hosts, unlike a host below .localhost. Without one, run `,
-		copyable(`curl ${url.protocol === 'https:' ? `-k --connect-to ::${gateway.https}` : `--connect-to ::${gateway.http}`} ${url.origin}/`));
+	if (!store.settings.development || !urls.length || !gateway) return null;
+	return h('div', { class: 'muted' }, h('p', {}, 'In a development cluster, a link needs a line in /etc/hosts, unless its host is below .localhost. Without one, run:'),
+		urls.map(({ protocol, origin }) => h('div', {},
+			copyable(`curl ${protocol === 'https:' ? `-k --connect-to ::${gateway.https}` : `--connect-to ::${gateway.http}`} ${origin}/`))));
 }
 
 /** @param {Cluster['nameOf']} nameOf @param {string} namespace */

@@ -56,7 +56,7 @@ export function failedNotice({ status }, { namespace, services, revision }) {
 	const failed = failedRelease(status, namespace);
 
 	return failed && notice('warn', `The last ${failed.verb ?? 'deploy'} of namespace ${namespace} failed `, time(failed.time),
-		services ? `; revision ${revision} stays in use. ` : '; nothing runs. ', link(['deploys', namespace, failed.deploy], 'Show its changes and its output'));
+		services ? `; revision ${revision} stays in use. ` : '; nothing runs. ', link(['deploys', namespace, failed.deploy], services ? 'Show its changes and its output' : 'Show its output'));
 }
 
 /** A button that copies its text. @param {string} text */

@@ -9,16 +9,16 @@ const TONES = { running: 'busy', succeeded: 'good', failed: 'bad', missed: 'warn
 
 /** @param {Cluster} cluster @param {Schedule} schedule */
 function row(cluster, { name, times, command: words, paused, next_s: next, runs }) {
-	const last = runs.at(-1);
+	const last = runs.at(-1), isJob = name.includes('/');
 	const upcoming = next ? time(next * 1000) : muted('never');
 
 	return {
 		key: name,
 		cells: [
-			[name, h('div', { class: 'muted' }, words && !name.includes('/') ? h('code', {}, cluster.named(words.join(' '))) : 'job')],
+			[name, h('div', { class: 'muted' }, words && !isJob ? h('code', {}, cluster.named(words.join(' '))) : 'job')],
 			times?.every ? `every ${times.every}` : [h('code', {}, times?.cron), ` ${times?.zone ?? 'UTC'}`],
 			!last ? muted('none yet') : [
-				badge({ label: last.outcome, tone: TONES[last.outcome] ?? 'unknown' }), ' ', time(last.due_s * 1000), last.machine && ` on ${cluster.nameOf(last.machine)}`,
+				badge({ label: last.outcome, tone: TONES[last.outcome] ?? 'unknown' }), ' ', time(last.due_s * 1000), last.machine && `${isJob ? ', started from' : ' on'} ${cluster.nameOf(last.machine)}`,
 				last.reason && h('div', { class: 'muted' }, cluster.named(last.reason)),
 				last.outcome === 'failed' && h('div', {}, command(`ployzctl schedule show ${name}`)),
 			],

@@ -133,6 +133,14 @@ function takeState(feed, state, error) {
 	}
 }
 
+/** A mirror has no records of deploys and runs, so the last known ones stay. @param {Topics['status']} status */
+function takeStatus(status) {
+	const { failed, schedules } = topic('status').value ?? status;
+
+	setClock(status.time);
+	if (status.mirror) Object.assign(status, { failed, schedules });
+}
+
 function clearLog() {
 	Object.assign(store.log, { lines: [], dropped: 0, overflowed: false, sources: new Map(), interrupted: new Set() });
 }
@@ -153,7 +161,7 @@ function take(event) {
 		(store.feeds[event.feed].loading ?? store.feeds[event.feed].entries).set(event.subject, event);
 		break;
 	case 'topic':
-		if (event.key === 'status' && event.value) setClock(/** @type {Topics['status']} */ (event.value).time);
+		if (event.key === 'status' && event.value) takeStatus(/** @type {Topics['status']} */ (event.value));
 		store.topics.set(event.key, event.error === undefined ? { value: event.value, ms: now() }
 			: { ms: 0, ...store.topics.get(event.key), error: event.error, next: event.next });
 		if (event.key.startsWith('usage/') && event.value) takeUsage(/** @type {Usage[]} */ (event.value));
