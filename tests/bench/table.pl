@@ -87,11 +87,11 @@ ship | from a changed line on a workstation to its first answer | {ours_ms / 100
 ship | the same with 500 MB more in the base image | | without them | large_ratio | at most 1.15
 ship | what that deploy sends | {sent_kb} kB | the changed layer of {layer_kb} kB, and 1 MB | sent_kb / (layer_kb + 1000) | at most 1
 migrate | the pause while a PostgreSQL of {mb} MB moves | {pause_ms} ms | stop, rsync and start: {manual_ms} ms | pause_ms / manual_ms | at most 0.15
-branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
-branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
-freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
-standby | the median pause while the standby of a PostgreSQL of 10 GB is refreshed | {pause_ms} ms | at most 50 ms | pause_ms / 50 | at most 1
-standby | the longest of these pauses, and of a snapshot and a branch | {worst_pause_ms} ms | at most 200 ms | worst_pause_ms / 200 | at most 1
+branch | the freeze while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pause_ms} ms | `cp -a`: {cp_ms} ms | dir_pause_ms / cp_ms | at most 1
+branch | the copy for that branch on btrfs, without a freeze | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
+freeze | the freeze while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
+standby | the median freeze while the standby of a PostgreSQL of 10 GB is refreshed | {pause_ms} ms | at most 50 ms | pause_ms / 50 | at most 1
+standby | the longest of these freezes, and of a snapshot and a branch | {worst_pause_ms} ms | at most 200 ms | worst_pause_ms / 200 | at most 1
 standby | the greatest age of its standby under `protect` | {worst_age_s} s | at most 60 s | worst_age_s / 60 | at most 1
 standby | the pause while that database moves | | its restart | move_ratio | at most 1.5
 offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
@@ -99,7 +99,7 @@ offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 100
 gateway | requests a second through the gateway | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
 stream | a TCP stream between containers on two machines | {containers_mbit} Mbit/s | between the machines: {overlay_mbit} Mbit/s | ratio | at least 0.9
 reach | until no gateway or resolver uses a lost machine | {detect_ms_max} ms | at most 3,000 ms | detect_ms_max / 3000 | at most 1
-failover | the pause of changes when the store's leader is lost | {gap_ms_max} ms
+failover | the wait of changes when the store's leader is lost | {gap_ms_max} ms
 footprint | the memory of an idle machine's daemons and nats-servers | {pss_mb + nats_mb:1} MB
 footprint | the CPU use of the idle daemons | {cpu_pct} % of a core | at most 0.5 % | cpu_pct / 0.5 | at most 1
 fleet | until a write reaches all {machines} simulated machines, median and 99th percentile | {commit_p50_ms} ms and {commit_p99_ms} ms
@@ -137,7 +137,7 @@ migrate | transactions that a move loses | {lost} | none may be lost
 standby | the transactions of a PostgreSQL at full load, with a refresh every 30 s | | without refreshes | rate | at least 0.9
 standby | its 99th percentile during a full reading | | the usual one | p99_ratio | at most 3
 standby | what its machine reads for a refresh | | the blocks that have changed | read_of_changed | at most 3
-standby | the pause of a refresh beside 100,000 files | {files_pause_ms} ms | at most 200 ms | files_pause_ms / 200 | at most 1
+standby | the freeze of a refresh beside 100,000 files | {files_pause_ms} ms | at most 200 ms | files_pause_ms / 200 | at most 1
 standby | the bytes of the earlier states of a PostgreSQL of 2 GB | | the blocks that have changed | history_of_changed | at most 1.3
 standby | a branch of the oldest of these states | | a branch of the present data | open_ratio | at most 2
 standby | the CPU use of `protect` for 20 unchanged volumes | {idle_cpu_pct} % of a core | at most 2 % | idle_cpu_pct / 2 | at most 1
@@ -164,7 +164,7 @@ exec | the rate of `port-forward` | | a TCP stream over the same mesh | forward_
 = Failures and the store
 reach | until all gateways and resolvers use a machine that has returned | {recover_ms_max} ms | at most 3,000 ms | recover_ms_max / 3000 | at most 1
 failover | acknowledged entries that are lost with the store's leader | {lost} of {acked} | none may be lost
-quorum | the pause of changes while one store becomes three | {migrate_wait_ms} ms
+quorum | the wait of changes while one store becomes three | {migrate_wait_ms} ms
 quorum | the removal of a machine that has a store | {rm_ms} ms | at most 30,000 ms | rm_ms / 30000 | at most 1
 quorum | the recovery from the loss of two of three stores | {recover_ms} ms | at most 15,000 ms | recover_ms / 15000 | at most 1
 

@@ -1,5 +1,6 @@
 /* `ployzctl ns rm`: deploys an empty manifest, and with --volumes also deletes the volumes. */
 #include "ployzctl/data/volumes/volumes.h"
+#include "ployzctl/core/creators.h"
 
 #include "lib/model/rules/expiry.h"
 
