@@ -60,6 +60,9 @@ succeeds ns rm own --volumes --yes --wait 1m
 case_result "an operator's own schedule is not delayed" "$work/out"
 
 before=$(listed ample standby | tail -n 1)
+# An unchanged volume would need no new copy.
+change_page ample
+change_page shop
 within 150 has_other_standby ample "$before" || wrong 'a volume within its budget is not refreshed'
 within 90 has_skipped || wrong 'no run names the volume'
 [ "$(listed shop standby)" = "$first" ] || wrong 'the volume is refreshed'
