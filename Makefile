@@ -7,6 +7,7 @@
 #   make deb             build the Debian packages into $(BUILD)/deb/12; they also install on later systems
 #   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives, checksums and site;
 #                        KEY= signs it with that key of gpg; URL= is its address; ARCHITECTURES="amd64 arm64"
+#   make manuals         rewrite the generated parts of the manual pages
 #   make site            render the guides and the manual pages as HTML into $(BUILD)/site
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
@@ -117,7 +118,7 @@ LOG := $(BUILD)/setup.log
 # One job per processor, unless -j was given.
 PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 
-.PHONY: all tests tools fuzzers clean setup demo demo-end deb lab-deb dist site lint lint-new lint-files format install \
+.PHONY: all tests tools fuzzers clean setup demo demo-end deb lab-deb dist manuals site lint lint-new lint-files format install \
 	install-client bench-all bench-rivals
 .SECONDEXPANSION:
 .SECONDARY:
@@ -272,6 +273,11 @@ deb:
 	@tests/setup/packages -l $(LOG) build system
 	@export BUILD=$(BUILD); debian/build-package release 12 && debian/build-package check 12
 
+manuals: all
+	@for page in $(MANUALS); do \
+		PATH=$(BUILD)/bin:$$PATH man/generate $$page >$(BUILD)/page && cp $(BUILD)/page $$page || exit; \
+	done
+
 site:
 	@tests/setup/packages -l $(LOG) site
 	$(call say,SITE,$(BUILD)/site/index.html)rm -rf $(BUILD)/site && site/render $(BUILD)/site
@@ -326,7 +332,7 @@ format:
 install-client: $(BUILD)/bin/ployzctl
 	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/ployzctl
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 $(filter-out %-dev.1,$(filter %.1,$(MANUALS)))
-	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man5 $(filter %.5,$(MANUALS))
 	install -D -m 644 ployzctl/meta/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
 	$(foreach file,$(wildcard docs/*.md docs/images/*),install -D -m 644 $(file) $(DESTDIR)$(PREFIX)/share/doc/ployz/$(file) &&) :
 	install -D -m 644 ployzctl/meta/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl

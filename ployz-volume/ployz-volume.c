@@ -115,7 +115,7 @@ static int run(int argc, char **argv, struct failure *failure)
 				   "'%s' is not an option", argv[rest]);
 	if (config.help) {
 		puts("usage: " NAME " [OPTION...]\n" SUMMARY "\n");
-		config_help(rows, stdout);
+		config_help(rows, true, stdout);
 		return 0;
 	}
 	if (config.version) {

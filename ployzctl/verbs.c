@@ -482,8 +482,9 @@ const struct verb verbs[] = {
 	  "--json-schema manifest" },
 	{ "version", "", "Print the version", verb_version, 0, 0, NULL, NULL, VERB_READS,
 	  VERB_LOCAL, VERBS_PROGRAM, "" },
-	{ "help", "[VERB]", "Print this help, or the help for VERB", verb_help, 0, 2, NULL,
-	  &options_help, VERB_READS, VERB_LOCAL, VERBS_PROGRAM, "volume snapshot" },
+	{ "help", "[VERB]", "Print this help, or explain a verb, a key or a kind of problem",
+	  verb_help, 0, 2, NULL, &options_help, VERB_READS, VERB_LOCAL, VERBS_PROGRAM,
+	  "volume snapshot" },
 };
 const size_t n_verbs = ARRAY_SIZE(verbs);
 
@@ -609,7 +610,9 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 
 static const struct config_row help_rows[] = {
 	{ "all", CONFIG_BOOL, 0, NULL, NULL,
-	  "list every verb, the global options and the exit codes, as a pipe does", 0, 0 },
+	  "list every verb, the global options and the exit codes, as a pipe does\n"
+	  "For a verb, it adds the details and limits of the options.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_help = { help_rows, sizeof(bool), NULL };
@@ -617,11 +620,21 @@ const struct verb_options options_help = { help_rows, sizeof(bool), NULL };
 int verb_help(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(strv_freep) char **line = strv_copy(command->words);
+	_cleanup_free_ char *name = strv_join(command->words, " ");
+	_cleanup_free_ char *family = synonyms_family(name);
+	const struct verb *verb = verb_find(name);
+	const bool all = arguments_value(command, "all");
 
-	if (!command->words[0] && arguments_value(command, "all")) {
+	if (all && !command->words[0]) {
 		verbs_help(stdout);
 		return EXIT_DONE;
 	}
+	if (all && verb) {
+		verbs_usage(verb, true);
+		return EXIT_DONE;
+	}
+	if (!verb && !has_family(family) && reference_explain(name))
+		return EXIT_DONE;
 	strv_push(&line, xstrdup("--help"));
 	return verbs_run(ctl, (int)strv_count(line), line);
 }

@@ -147,8 +147,8 @@ int config_set(const struct config_row *rows, void *config, const char *key, con
 	return row_set(row, config, value, failure);
 }
 
-/* Returns the length of the blank at `s`, or 0. Text that was copied from a page can have a no-break
- * space in place of a space. */
+/* Returns the length of the blank at `s`, or 0. Text that was copied from a page can have a
+ * no-break space in place of a space. */
 static size_t blank_at(const char *s)
 {
 	if (str_starts(s, NO_BREAK_SPACE))
@@ -328,20 +328,43 @@ int config_arguments(const struct config_row *rows, void *config, int argc, char
 	return 0;
 }
 
-void config_help(const struct config_row *rows, FILE *to)
+static void print_details(const char *text, FILE *to)
 {
+	constexpr size_t columns = 72;
+
+	for (text += strspn(text, "\n "); *text; text += strspn(text, "\n ")) {
+		size_t length = strcspn(text, "\n");
+		const char *blank = length > columns ? memrchr(text, ' ', columns + 1) : nullptr;
+
+		if (blank)
+			length = (size_t)(blank - text);
+		fprintf(to, "      %.*s\n", (int)length, text);
+		text += length;
+	}
+}
+
+bool config_help(const struct config_row *rows, bool with_details, FILE *to)
+{
+	bool has_left_out = false;
+
 	for (; rows->key; rows++) {
 		/* A negative default means that the option is not set; the note describes the
 		 * resulting behaviour. */
 		const char *initial = rows->initial && *rows->initial != '-' ? rows->initial : NULL;
 		_cleanup_free_ char *left = NULL;
+		const char *details = nullptr;
 
 		if (!rows->note)
 			continue;
 		left = xasprintf("--%s%s%s", rows->key, rows->argument ? " " : "",
 				 rows->argument ? rows->argument : "");
-
-		fprintf(to, "  %-27s  %s%s%s%s\n", left, rows->note, initial ? " (default " : "",
-			initial ? initial : "", initial ? ")" : "");
+		details = strchrnul(rows->note, '\n');
+		fprintf(to, "  %-27s  %.*s%s%s%s\n", left, (int)(details - rows->note), rows->note,
+			initial ? " (default " : "", initial ? initial : "", initial ? ")" : "");
+		if (with_details)
+			print_details(details, to);
+		else if (*details)
+			has_left_out = true;
 	}
+	return has_left_out;
 }

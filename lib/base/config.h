@@ -22,8 +22,10 @@ struct config_row {
 	size_t offset;
 	const char *initial;  /* the default, as text; NULL: none */
 	const char *argument; /* placeholder for the value in --help, such as `URL` */
-	const char *note;     /* one line for --help; NULL hides the option */
-	int64_t min, max;     /* range of a CONFIG_INT */
+	/* For --help and the manual pages: a phrase, and after a line end any sentences with
+	 * details and limits. NULL hides the option. */
+	const char *note;
+	int64_t min, max; /* range of a CONFIG_INT */
 };
 #define CONFIG_END { .key = NULL }
 
@@ -53,7 +55,7 @@ char *config_text_add(const char *text, const char *key, const char *value);
 /* Appends `key = value` to the file unless the file already sets the key. An existing file keeps
  * its mode and owner; a new file is world-readable. Returns 0 or a negative errno. */
 int config_add(const char *path, const char *key, const char *value);
-/* Prints the rows as the option list of --help. */
-void config_help(const struct config_row *rows, FILE *to);
+/* Prints the rows as the option list of --help. Returns whether it has left out any details. */
+bool config_help(const struct config_row *rows, bool with_details, FILE *to);
 
 #endif

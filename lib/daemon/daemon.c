@@ -84,7 +84,7 @@ static int find_machine(struct daemon_config *config)
 static void print_help(const char *name, const char *summary, const struct config_row *rows)
 {
 	printf("ployz-%s: %s\n\nUsage: %s [OPTION]...\n\n", name, summary, name);
-	config_help(rows, stdout);
+	config_help(rows, true, stdout);
 	printf("\nMore: man %s\n", name);
 }
 

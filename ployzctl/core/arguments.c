@@ -329,7 +329,7 @@ static int take_global(const struct ployzctl *ctl, const struct verb *verb)
 	const struct global_options *options = &ctl->options;
 
 	if (options->help) {
-		verbs_usage(verb);
+		verbs_usage(verb, false);
 		return -1;
 	}
 	fit_enable(!options->json && !options->output && !(verb->flags & VERB_LOG));

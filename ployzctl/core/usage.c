@@ -134,7 +134,7 @@ void verbs_help(FILE *to)
 	}
 	terminal_newline(to);
 	terminal_line(to, "Options:");
-	config_help(global_rows, to);
+	config_help(global_rows, true, to);
 	terminal_newline(to);
 	terminal_line(to, "Exit codes:");
 #define X(id, code, meaning) terminal_line(to, "  %-3d %s", code, meaning);
@@ -160,7 +160,7 @@ bool is_of_family(const struct verb *verb, const char *family)
 	       verb->name[n] == ' ';
 }
 
-static bool has_family(const char *family)
+bool has_family(const char *family)
 {
 	for (size_t i = 0; i < n_verbs; i++)
 		if (is_of_family(&verbs[i], family))
@@ -180,15 +180,18 @@ bool family_help(const char *family, const char *before)
 	return true;
 }
 
-void verbs_usage(const struct verb *verb)
+void verbs_usage(const struct verb *verb, bool all)
 {
+	bool has_left_out = false;
+
 	terminal_line(stdout, "Usage: ployzctl %s%s%s", verb->name, *verb->arguments ? " " : "",
 		      verb->arguments);
 	terminal_newline(stdout);
 	terminal_line(stdout, "%s.", verb->summary);
 	if (verb->options) {
 		terminal_newline(stdout);
-		config_help(verb->options->rows, stdout);
+		has_left_out =
+			config_help(verb->options->rows, all || !fit_is_screen(stdout), stdout);
 	}
 	if (verb->example) {
 		terminal_newline(stdout);
@@ -201,6 +204,9 @@ void verbs_usage(const struct verb *verb)
 		family_help(verb->name, "Or:");
 	}
 	terminal_newline(stdout);
+	if (has_left_out)
+		terminal_line(stdout, "Run `ployzctl help --all %s` for the details and limits.",
+			      verb->name);
 	terminal_line(stdout,
 		      "Run `ployzctl %s` to list the global options, such as `-o wide|json`.",
 		      fit_is_screen(stdout) ? "help --all" : "--help");

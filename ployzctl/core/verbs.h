@@ -133,14 +133,15 @@ const struct verb *verb_find(const char *name);
 const struct verb *verb_next(const struct verb *after);
 /* A family is the set of verbs with the same first word; `ns ls` belongs to the family `ns`. */
 bool is_of_family(const struct verb *verb, const char *family);
+bool has_family(const char *family);
 /* Prints `before`, the family's usage line and its verbs. Returns false if the family does not
  * exist. */
 bool family_help(const char *family, const char *before);
 void verbs_help(FILE *to);
 /* Lists only the usual verbs, for a terminal. */
 void verbs_help_brief(FILE *to);
-/* Prints the help for one verb on stdout. */
-void verbs_usage(const struct verb *verb);
+/* Prints the help for one verb on stdout. A terminal gets the options' details only with `all`. */
+void verbs_usage(const struct verb *verb, bool all);
 void verbs_version(const struct ployzctl *ctl);
 
 #endif

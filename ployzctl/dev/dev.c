@@ -602,7 +602,7 @@ int verb_dev(struct ployzctl *ctl, const struct command *command)
 		return EXIT_USAGE;
 	}
 	if (dev.config.help) {
-		verbs_usage(ctl->verb);
+		verbs_usage(ctl->verb, false);
 		return EXIT_DONE;
 	}
 	if (!dev.config.dir)

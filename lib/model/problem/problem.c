@@ -12,7 +12,7 @@ static const struct {
 	enum problem_harm harm;
 	const char *name, *form;
 } kinds[] = {
-#define PROBLEM_KIND(id, source, harm, name, object) \
+#define PROBLEM_KIND(id, source, harm, name, object, text) \
 	{ FOUND_IN_##source, HARM_##harm, name, object },
 #include "lib/model/problem/problems.def"
 #undef PROBLEM_KIND

@@ -10,7 +10,7 @@
 #define PROBLEM_VARIABLE "X_PLOYZ_PROBLEMS="
 
 enum problem_kind {
-#define PROBLEM_KIND(id, source, harm, name, object) PROBLEM_##id,
+#define PROBLEM_KIND(id, source, harm, name, object, text) PROBLEM_##id,
 #include "lib/model/problem/problems.def"
 #undef PROBLEM_KIND
 };

@@ -6,7 +6,7 @@
 static const struct {
 	const char *name, *topic;
 } kinds[] = {
-#define WARNING_KIND(id, name, topic, object) { name, topic },
+#define WARNING_KIND(id, name, topic, object, text) { name, topic },
 #include "lib/model/problem/warnings.def"
 #undef WARNING_KIND
 };

@@ -5,7 +5,7 @@
 #include "lib/model/problem/problem.h"
 
 enum warning_kind {
-#define WARNING_KIND(id, name, topic, object) WARNING_##id,
+#define WARNING_KIND(id, name, topic, object, text) WARNING_##id,
 #include "lib/model/problem/warnings.def"
 #undef WARNING_KIND
 };

@@ -266,6 +266,8 @@ struct node *merge_nodes(struct node *base, struct node *change);
 void keys_check(struct compose *c);
 /* Copies the values that the manifest takes as they are. */
 void keys_copy(const struct compose_service *s);
+/* Appends each key in the form of reference_entries(); its group is the path of its parent. */
+void keys_add_reference(json_t *entries);
 
 /* --- load.c */
 

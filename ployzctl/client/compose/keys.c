@@ -1,5 +1,5 @@
 /* Lists every key of the Compose specification with its shape and its fate, and holds a project
- * against that list. docs/compose.md has the same keys. */
+ * against that list. ployz-compose(5) is generated from it. */
 #include "ployzctl/client/compose/compose.h"
 
 #include "lib/codec/text.h"
@@ -23,12 +23,14 @@ struct key {
 	const char *name;
 	enum shape shape;
 	enum fate fate;
-	const char *text; /* the path in the manifest, or the end of the message */
+	/* The path in the manifest, the end of the message, or how a key that is read differs from
+	 * Compose. */
+	const char *text;
 	const struct key *inner;
 };
 
-#define READ(name, shape) { name, SHAPE_##shape, FATE_READ, NULL, NULL }
-#define INNER(name, shape, inner) { name, SHAPE_##shape, FATE_READ, NULL, inner }
+#define READ(name, shape, ...) { name, SHAPE_##shape, FATE_READ, "" __VA_ARGS__, NULL }
+#define INNER(name, shape, inner, ...) { name, SHAPE_##shape, FATE_READ, "" __VA_ARGS__, inner }
 #define COPY(name, shape, path) { name, SHAPE_##shape, FATE_COPIED, path, NULL }
 #define IDLE(name, why) { name, SHAPE_ANY, FATE_IDLE, why, NULL }
 #define LOST(name, why) { name, SHAPE_ANY, FATE_LOST, why, NULL }
@@ -500,4 +502,38 @@ static void copy_members(struct node *to, const struct node *from, const struct 
 void keys_copy(const struct compose_service *s)
 {
 	copy_members(s->to, s->from, service_keys);
+}
+
+static char *text_of(const struct key *key)
+{
+	static const char *const starts[] = {
+		[FATE_READ] = "",
+		[FATE_IDLE] = "no effect, with a note: ",
+		[FATE_LOST] = "no effect, with a warning: ",
+		[FATE_REFUSED] = "refused: ",
+		[FATE_NEEDED] = "refused if false: ",
+	};
+
+	if (key->fate == FATE_COPIED)
+		return xasprintf("becomes the manifest's `%s`", key->text);
+	return xasprintf("%s%s", starts[key->fate], *key->text ? key->text : "as in Compose");
+}
+
+static void list_keys(const struct key *keys, const char *parent, json_t *list)
+{
+	for (; keys && keys->name; keys++) {
+		_cleanup_free_ char *text = text_of(keys);
+		_cleanup_free_ char *path =
+			xasprintf("%s%s%s", parent, *parent ? "/" : "", keys->name);
+
+		json_array_append_new(list,
+				      json_pack("{s:s, s:s, s:s, s:s}", "table", "Compose key",
+						"group", parent, "name", keys->name, "text", text));
+		list_keys(keys->inner, path, list);
+	}
+}
+
+void keys_add_reference(json_t *entries)
+{
+	list_keys(project_keys, "", entries);
 }

@@ -16,7 +16,8 @@ static void offer(struct completion *c, const char *word, const char *suffix, co
 		xasprintf("%.*s%s%s", (int)(c->prefix - c->current), c->current, word, suffix);
 
 	if (str_starts(text, c->current) && !map_put(&c->offered, text, c))
-		terminal_verbatim(stdout, "%s%s%s", text, note ? "\t" : "", note ? note : "");
+		terminal_verbatim(stdout, "%s%s%.*s", text, note ? "\t" : "",
+				  note ? (int)strcspn(note, "\n") : 0, note ?: "");
 }
 
 /* Offers the second words of a family, or without one all first words. */

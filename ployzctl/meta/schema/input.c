@@ -150,7 +150,7 @@ static json_t *value_of(struct generator *generator, const struct codec_field *f
 }
 
 /* Returns NULL if the default is nothing, or a zero that means "not set". */
-static json_t *default_of(const struct codec_field *field)
+json_t *input_default(const struct codec_field *field)
 {
 	_cleanup_free_ void *memory = NULL;
 
@@ -180,18 +180,22 @@ static json_t *default_of(const struct codec_field *field)
 
 /* --- objects */
 
-static json_t *annotated(json_t *value, const struct codec_schema *schema,
-			 const struct codec_field *field)
+const char *input_description(const struct codec_schema *schema, const struct codec_field *field)
 {
 	const struct input_key *entry = input_key_find(schema->name, field->key);
 
+	return entry && entry->description ? entry->description : field->note;
+}
+
+static json_t *annotated(json_t *value, const struct codec_schema *schema,
+			 const struct codec_field *field)
+{
 	/* In draft-07, a reference hides the keywords beside it. */
 	if (json_object_get(value, "$ref"))
 		value = json_pack("{s:[o]}", "allOf", value);
-	json_object_update_new(
-		value, json_pack("{s:s*, s:o*}", "description",
-				 entry && entry->description ? entry->description : field->note,
-				 "default", default_of(field)));
+	json_object_update_new(value, json_pack("{s:s*, s:o*}", "description",
+						input_description(schema, field), "default",
+						input_default(field)));
 	return value;
 }
 

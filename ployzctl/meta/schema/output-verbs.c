@@ -164,6 +164,8 @@ OBJECT(subject, HAS("subject", STRING), HAS("kind", STRING), HAS("object", STRIN
 OBJECT(field, HAS("key", STRING), HAS("type", STRING), MAY_HAVE("required", BOOL),
        MAY_HAVE("note", STRING));
 OBJECT(fields, HAS("schema", STRING), HAS("fields", LIST, OF(field_output)));
+OBJECT(reference, HAS("table", STRING), HAS("group", STRING), HAS("name", STRING),
+       MAY_HAVE("form", STRING), MAY_HAVE("default", STRING), HAS("text", STRING));
 OBJECT(json_schema_name, HAS("name", STRING));
 OBJECT(json_schema, HAS("$schema", STRING));
 OBJECT(version, HAS("version", STRING));
@@ -346,7 +348,8 @@ const struct output outputs[] = {
 
 	{ "complete", NO_JSON },
 	{ "schema",
-	  { &subject_output, &fields_output, &json_schema_name_output, &json_schema_output } },
+	  { &subject_output, &fields_output, &reference_output, &json_schema_name_output,
+	    &json_schema_output } },
 	{ "version", { &version_output } },
 	{ "help", NO_JSON },
 

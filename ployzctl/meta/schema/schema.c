@@ -7,13 +7,15 @@
 #define LIST_JSON_SCHEMAS "`ployzctl schema --json-schema` for a list"
 
 struct schema_options {
-	bool all, json_schema;
+	bool all, json_schema, reference;
 };
 static const struct config_row schema_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct schema_options, all), NULL, NULL, "show every schema",
 	  0, 0 },
 	{ "json-schema", CONFIG_BOOL, offsetof(struct schema_options, json_schema), NULL, NULL,
 	  "print the JSON Schema NAME, or list the names", 0, 0 },
+	{ "reference", CONFIG_BOOL, offsetof(struct schema_options, reference), nullptr, nullptr,
+	  "print the texts of all keys, problems and warnings as JSON", 0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_schema = { schema_rows, sizeof(struct schema_options), NULL };
@@ -297,6 +299,13 @@ int verb_schema(struct ployzctl *ctl, const struct command *command)
 	_cleanup_free_ const struct codec_schema **schemas = NULL;
 	size_t n;
 
+	if (options->reference) {
+		_cleanup_json_ json_t *entries = reference_entries();
+
+		for (size_t i = 0; i < json_array_size(entries); i++)
+			session_json_value(json_incref(json_array_get(entries, i)));
+		return EXIT_DONE;
+	}
 	if (options->json_schema && options->all)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl schema --json-schema verbs`",
 				      "cannot use --all with --json-schema");

@@ -2,8 +2,8 @@
  * most editors support). The files *.json are copies of its output, because a cross-build cannot
  * run ployzctl; `UPDATE=1 tests/program/ployzctl/schemas.t` rewrites them.
  *
- * It may use core/, diagnosis/, project/, redeploy/, offsite/, access/, machines/, inspect/,
- * overview/, protect/ and lib/. */
+ * It may use core/, compose/, diagnosis/, project/, redeploy/, offsite/, access/, machines/,
+ * inspect/, overview/, protect/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_SCHEMA_H
 #define PLOYZ_PLOYZCTL_SCHEMA_H
 
@@ -41,8 +41,10 @@ json_t *generator_finish(struct generator *generator, const char *title, json_t 
 /* What the row of a manifest's key does not state. */
 struct input_key {
 	const char *object, *key;
-	const char *description; /* NULL: the row's note */
-	const char *rule;	 /* further keywords for generator_literal(), or NULL */
+	/* A phrase, and after each line end a paragraph with details and limits. NULL: the row's
+	 * note. */
+	const char *description;
+	const char *rule; /* further keywords for generator_literal(), or NULL */
 };
 /* Returns NULL if the key has no entry. */
 const struct input_key *input_key_find(const char *object, const char *key);
@@ -52,6 +54,17 @@ const struct input_key *input_key_find(const char *object, const char *key);
 json_t *input_manifest(void);
 /* The JSON Schema of a Compose file that checks only the sections `x-ployz`. */
 json_t *input_compose(void);
+/* Returns NULL if the field has no description. */
+const char *input_description(const struct codec_schema *schema, const struct codec_field *field);
+/* Returns NULL if the field has no default. */
+json_t *input_default(const struct codec_field *field);
+
+/* --- reference.c */
+
+/* Returns a list with the `table`, `group`, `name`, `form`, `default` and `text` of each entry. */
+json_t *reference_entries(void);
+/* Prints the entries with this name. Returns false if there is none. */
+bool reference_explain(const char *name);
 
 /* --- output-verbs.c */
 

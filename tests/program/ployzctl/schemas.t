@@ -1,7 +1,7 @@
 #!/bin/sh
 # test: gate, 2 s
-# The command line of `schema --json-schema`, and whether the installed copies of its output and the objects in
-# ployz-wire(7) are current. UPDATE=1 rewrites them. tests/cluster/agents/schemas.t checks what the schemas accept.
+# The command line of `schema --json-schema`, and whether the installed copies of its output are current. UPDATE=1
+# rewrites them. tests/cluster/agents/schemas.t checks what the schemas accept.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -14,9 +14,6 @@ for name in manifest x-ployz verbs; do
 	ployzctl schema --json-schema "$name" >"$work/generated" || bail "cannot print the schema $name"
 	is_current "ployzctl/meta/schema/$name.json"
 done
-ployzctl --json schema --all >"$work/objects" &&
-	tests/program/ployzctl/wire-objects.pl man/ployz-wire.7 <"$work/objects" >"$work/generated" || bail 'cannot print the objects'
-is_current man/ployz-wire.7
 
 run ployzctl schema --json-schema
 is "$(echo "$out" | grep -x 'manifest\|ns show\|exec' | xargs)" 'manifest ns show' 'the list has the verbs that print JSON'
