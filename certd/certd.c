@@ -7,18 +7,28 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct certd_config, daemon, "certd"),
 	{ "prepare", CONFIG_BOOL, offsetof(struct certd_config, prepare), NULL, NULL,
-	  "supply the saved certificates and exit", 0, 0 },
+	  "supply the saved certificates and exit\n"
+	  "This needs neither the bus nor the store.",
+	  0, 0 },
 	{ "certificates", CONFIG_STRING, offsetof(struct certd_config, certificates),
 	  SUPPLY_DIRECTORY, "DIR", "directory on a tmpfs in which routed finds the certificates", 0,
 	  0 },
 	{ "lego", CONFIG_STRING, offsetof(struct certd_config, lego), "lego", "PROGRAM",
-	  "the ACME client", 0, 0 },
+	  "the ACME client\n"
+	  "certd runs the first one in PATH that has version 4.",
+	  0, 0 },
 	{ "challenge-port", CONFIG_INT, offsetof(struct certd_config, challenge_port), "80", "PORT",
 	  "port on which the CA requests a host's challenge", 1, 65535 },
 	{ "eab-in-argument", CONFIG_BOOL, offsetof(struct certd_config, eab_in_argument), NULL,
-	  NULL, "let an old lego get the key of an external account binding as an argument", 0, 0 },
+	  NULL,
+	  "let an old lego get the key of an external account binding as an argument\n"
+	  "Local users can see the key while lego runs. Without this option, certd refuses a "
+	  "binding with such a lego, for example Debian's 4.9.",
+	  0, 0 },
 	{ "local-ca", CONFIG_BOOL, offsetof(struct certd_config, local_ca), NULL, NULL,
-	  "while the cluster has no ACME account, treat `tls: auto` as `tls: local`", 0, 0 },
+	  "while the cluster has no ACME account, treat `tls: auto` as `tls: local`\n"
+	  "`ployzctl dev` sets this.",
+	  0, 0 },
 	CONFIG_END,
 };
 

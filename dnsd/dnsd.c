@@ -8,9 +8,16 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct dnsd_config, daemon, "dnsd"),
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dnsd_config, listen), NULL, "ADDRESS:PORT",
-	  "address to listen on in addition to port 53 of the containers' bridge", 0, 0 },
+	  "address to listen on in addition to port 53 of the containers' bridge\n"
+	  "It may be given several times, and must not be a wildcard address. The default port "
+	  "is 53. dnsd exits if it cannot bind the address.",
+	  0, 0 },
 	{ "forward", CONFIG_STRV, offsetof(struct dnsd_config, forward), NULL, "ADDRESS:PORT",
-	  "resolver for other names, or `none`; the default is read from /etc/resolv.conf", 0, 0 },
+	  "resolver for other names, or `none`; the default is read from /etc/resolv.conf\n"
+	  "It may be given up to 16 times. A link-local address needs its interface, as in "
+	  "`fe80::1%eth0`. With `none`, other names are refused. Changes of /etc/resolv.conf "
+	  "apply within a second.",
+	  0, 0 },
 	CONFIG_END,
 };
 

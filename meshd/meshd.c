@@ -17,23 +17,35 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct meshd_config, daemon, "meshd"),
 	{ "prepare", CONFIG_BOOL, offsetof(struct meshd_config, prepare), NULL, NULL,
-	  "write the identity, credentials and server configuration, and exit", 0, 0 },
+	  "write the identity, credentials and server configuration, and exit\n"
+	  "Existing identities and credentials are kept, even damaged ones.",
+	  0, 0 },
 	{ "mesh", CONFIG_BOOL, offsetof(struct meshd_config, mesh), NULL, NULL,
 	  "bring up the mesh device (as --prepare does), and exit", 0, 0 },
 	{ "hardware", CONFIG_STRING, offsetof(struct meshd_config, hardware), NULL, "FILE",
 	  "if the hardware's identity in this file has changed, look for the original; then exit",
 	  0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
-	  "read a token from stdin, join its cluster, and exit", 0, 0 },
+	  "read a token from stdin, join its cluster, and exit\n"
+	  "`ployzctl join` runs this. A machine that is not admitted is left as it was.",
+	  0, 0 },
 	{ "logins", CONFIG_STRING, offsetof(struct meshd_config, logins), NULL, "FILE",
 	  "give the local bus the operators in this file of the runtime directory, and exit", 0,
 	  0 },
 	{ "init", CONFIG_STRING, offsetof(struct meshd_config, init), NULL, "NAME",
-	  "with --prepare: request that the store for cluster NAME be created", 0, 0 },
+	  "with --prepare: request that the store for cluster NAME be created\n"
+	  "This changes nothing if the machine belongs to that cluster, and fails if it belongs "
+	  "to another one.",
+	  0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct meshd_config, operator_), NULL, "NAME",
-	  "with --init: name of the first operator", 0, 0 },
+	  "with --init: name of the first operator\n"
+	  "Without this option, the name is `operator`.",
+	  0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct meshd_config, name), NULL, "NAME",
-	  "name of this machine, if it has no member record yet (default: the host name)", 0, 0 },
+	  "name of this machine, if it has no member record yet (default: the host name)\n"
+	  "The name is converted to a valid one, and gets a number if it is taken. `ployzctl "
+	  "machine rename` changes the name of a member.",
+	  0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct meshd_config, zone), NULL, "ZONE",
@@ -45,18 +57,30 @@ static const struct config_row rows[] = {
 	  "127.0.0.1:424", "ADDRESS:PORT",
 	  "loopback address for administrative connections to the store", 0, 0 },
 	{ "bus-data", CONFIG_STRING, offsetof(struct meshd_config, bus_data), "/var/lib/ployz/bus",
-	  "DIR", "data directory of the local bus", 0, 0 },
+	  "DIR",
+	  "data directory of the local bus\n"
+	  "It holds the local mirrors.",
+	  0, 0 },
 	{ "store-data", CONFIG_STRING, offsetof(struct meshd_config, store_data),
 	  "/var/lib/ployz/store", "DIR", "data directory of the store", 0, 0 },
 	{ "nats-server", CONFIG_STRING, offsetof(struct meshd_config, nats_server), "nats-server",
-	  "PROGRAM", "nats-server binary whose version --prepare checks", 0, 0 },
+	  "PROGRAM", "the nats-server binary whose version --prepare checks", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct meshd_config, subnet), "10.101.0.0/16",
 	  "NETWORK",
-	  "private network for containers: A.B.0.0/16 to claim any free /24, or A.B.N.0/24", 0, 0 },
+	  "private network for containers: A.B.0.0/16 to claim any free /24, or A.B.N.0/24\n"
+	  "It must be in 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16 or 100.64.0.0/10. A join "
+	  "saves the /16 of the inviting machine, unless the configuration sets one.",
+	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
-	  "kind of mesh device: auto, kernel, userspace or none", 0, 0 },
+	  "kind of mesh device: auto, kernel, userspace or none\n"
+	  "`userspace` is wireguard-go, `auto` prefers the kernel, and `none` is for a cluster "
+	  "of one machine. `ployzctl init` and `ployzctl join` write this key if it is missing.",
+	  0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
-	  "with --init or --join: `wireguard` value to use and save if none is configured", 0, 0 },
+	  "with --init or --join: `wireguard` value to use and save if none is configured\n"
+	  "With --init, `auto` becomes `none` if no device can be created, and another kind is "
+	  "refused.",
+	  0, 0 },
 	{ "no-device", CONFIG_BOOL, offsetof(struct meshd_config, no_device), NULL, NULL,
 	  "with --prepare: do not bring up the mesh device", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct meshd_config, wireguard_device),
@@ -64,7 +88,9 @@ static const struct config_row rows[] = {
 	{ "wireguard-port", CONFIG_INT, offsetof(struct meshd_config, wireguard_port), "51820",
 	  "PORT", "UDP port on which other machines reach this one", 1, 65535 },
 	{ "mtu", CONFIG_INT, offsetof(struct meshd_config, mtu), NULL, "BYTES",
-	  "largest packet that the mesh carries (default: derived from this machine's links)",
+	  "largest packet that the mesh carries (default: derived from this machine's links)\n"
+	  "Set it, from 1280 to 1420, for a network that drops large packets. The mesh also "
+	  "stays 80 bytes below the MTU of each link to another machine, down to 1280.",
 	  MESH_MTU_MIN, MESH_MTU },
 	{ "needs-userspace", CONFIG_BOOL, offsetof(struct meshd_config, needs_userspace), NULL,
 	  NULL, "exit with status 0 if the mesh device needs a userspace program, otherwise 1", 0,

@@ -1,5 +1,6 @@
 /* Receiver: reads HAProxy's log of failed requests from a datagram socket, and answers `failures`.
- * HAProxy drops a line rather than wait for the socket. */
+ * HAProxy drops a line rather than wait for the socket, whose queue holds
+ * net.unix.max_dgram_qlen lines of all namespaces. */
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>

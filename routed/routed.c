@@ -7,40 +7,79 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct routed_config, daemon, "routed"),
 	{ "prepare", CONFIG_BOOL, offsetof(struct routed_config, prepare), NULL, NULL,
-	  "write haproxy.cfg from the last known routes and exit", 0, 0 },
+	  "write haproxy.cfg from the last known routes and exit\n"
+	  "It exits with 1 if another program uses an address of `gateway-http`.",
+	  0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct routed_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "address on which the gateway accepts HTTP; may be given several times",
 	  0, 0 },
 	{ "gateway-https", CONFIG_STRV, offsetof(struct routed_config, gateway_https), NULL,
-	  "ADDRESS:PORT", "the same for HTTPS; default: each HTTP address, with 443 for port 80", 0,
-	  0 },
+	  "ADDRESS:PORT",
+	  "the same for HTTPS; default: each HTTP address, with 443 for port 80\n"
+	  "The default port is 363 above that of HTTP. The gateway listens there while a route "
+	  "has TLS, or with a fallback for HTTPS. Redirects lead to the port of the first "
+	  "address.",
+	  0, 0 },
 	{ "certificates", CONFIG_STRING, offsetof(struct routed_config, certificates),
 	  SUPPLY_DIRECTORY, "DIR", "directory in which certd supplies the certificates", 0, 0 },
 	{ "gateway-keys", CONFIG_STRING, offsetof(struct routed_config, keys), NULL, "DIR",
 	  "directory on a tmpfs for HAProxy's certificates; default: tls in the run directory", 0,
 	  0 },
 	{ "gateway-access-log", CONFIG_BOOL, offsetof(struct routed_config, access_log), NULL, NULL,
-	  "log each request and each tcp connection", 0, 0 },
+	  "log each request and each tcp connection\n"
+	  "The lines go to the journal of ployz-gateway.service, and begin with `access`. Each "
+	  "has the namespace, service, instance, client address, listening port, bytes sent, "
+	  "HAProxy's termination state and milliseconds. For HTTP, it adds the backend, status, "
+	  "method, host and path, without the query. Lines are dropped if the journal is too "
+	  "slow or reaches its rate limit.",
+	  0, 0 },
 	{ "gateway-passthrough", CONFIG_BOOL, offsetof(struct routed_config, passthrough), NULL,
-	  NULL, "stay ready to pass TLS through without a reload", 0, 0 },
+	  NULL,
+	  "stay ready to pass TLS through without a reload\n"
+	  "All other TLS connections then always take a second hop inside HAProxy.",
+	  0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
-	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
+	  "ADDRESS",
+	  "address on which tcp routes listen\n"
+	  "`*` stands for every IPv4 address.",
+	  0, 0 },
 	{ "gateway-ipv6", CONFIG_STRING, offsetof(struct routed_config, gateway_ipv6), NULL,
 	  "ADDRESS",
-	  "IPv6 address on which the gateway also listens, with the same ports; :: for all", 0, 0 },
+	  "IPv6 address on which the gateway also listens, with the same ports; :: for all\n"
+	  "`::` applies only to the ports that are open on all IPv4 addresses, and `ployzctl "
+	  "init` and `ployzctl join` set it. The option is ignored if the kernel has no IPv6. If "
+	  "a port cannot be opened, the gateway keeps to IPv4 and reports a problem.",
+	  0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
 	  "N",
-	  "maximum number of active requests and connections per namespace and per client address",
+	  "maximum number of active requests and connections per namespace and per client "
+	  "address\n"
+	  "The range is 1 to 100000. An IPv4 /24 or an IPv6 /64 may have twice as many, and a "
+	  "trusted proxy has no limit. Above the limit, requests to the namespace get 503, and "
+	  "other new connections are closed.",
 	  1, 100000 },
 	{ "gateway-head", CONFIG_INT, offsetof(struct routed_config, head), "65536", "BYTES",
-	  "maximum size of a request's headers", 8192, 1048576 },
+	  "maximum size of a request's headers\n"
+	  "The range is 8192 to 1048576, and includes the request line. A longer request gets "
+	  "431, or 400 above twice the size.",
+	  8192, 1048576 },
 	{ "gateway-trust", CONFIG_STRV, offsetof(struct routed_config, trust), NULL, "ADDRESS[/N]",
-	  "load balancer whose client address headers are trusted; may be given several times", 0,
-	  0 },
+	  "load balancer whose client address headers are trusted; may be given several times\n"
+	  "The networks of `ployzctl route trust` are trusted in addition, and have their own "
+	  "setting for the PROXY protocol.",
+	  0, 0 },
 	{ "gateway-proxy-protocol", CONFIG_BOOL, offsetof(struct routed_config, proxy_protocol),
-	  NULL, NULL, "require the PROXY protocol from the trusted load balancers", 0, 0 },
+	  NULL, NULL,
+	  "require the PROXY protocol from the trusted load balancers\n"
+	  "Every connection from an address of `gateway-trust` must begin with a header of "
+	  "version 1 or 2, also for tcp routes and health checks.",
+	  0, 0 },
 	{ "gateway-wait", CONFIG_BOOL, offsetof(struct routed_config, gateway_wait), NULL, NULL,
-	  "open the HTTP ports only when a route needs them, and they are free", 0, 0 },
+	  "open the HTTP ports only when a route needs them, and they are free\n"
+	  "The ports never open before the commit of a takeover. With a fallback for HTTP, they "
+	  "open as soon as they are free. `ployzctl init` sets this if a container has such a "
+	  "port.",
+	  0, 0 },
 	{ "gateway-fallback-http", CONFIG_STRING, offsetof(struct routed_config, fallback.http),
 	  NULL, "ADDRESS:PORT",
 	  "proxy on loopback that gets the HTTP requests for hosts without a route", 0, 0 },
@@ -48,10 +87,18 @@ static const struct config_row rows[] = {
 	  NULL, "ADDRESS:PORT", "the same for TLS connections, which are passed untouched", 0, 0 },
 	{ "gateway-fallback-proxy-protocol", CONFIG_BOOL,
 	  offsetof(struct routed_config, fallback.proxy_protocol), "yes", NULL,
-	  "send it the visitor's address; with =no, it takes every visitor for a local client", 0,
-	  0 },
+	  "send the fallback the visitor's address; with =no, it takes every visitor for a local "
+	  "client\n"
+	  "The fallback gets a PROXY header of version 1. Without it, the proxy's rules for "
+	  "local addresses admit the whole internet, and its limits and bans apply to all "
+	  "visitors together.",
+	  0, 0 },
 	{ "pool", CONFIG_INT, offsetof(struct routed_config, pool), "512", "N",
-	  "number of HTTP services that can be routed without a reload", 1, 10000 },
+	  "number of HTTP services that can be routed without a reload\n"
+	  "The range is 1 to 10000. Each takes about 10 KB of HAProxy's memory. Each combination "
+	  "of `sticky` and `compress` in use has a pool of its own, and so do branches with a "
+	  "password.",
+	  1, 10000 },
 	CONFIG_END,
 };
 

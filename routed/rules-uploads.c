@@ -8,7 +8,8 @@
 #include "routed/haproxy.h"
 
 /* http-pretend-keepalive hides the header from the server. The server would close with unread data,
- * and the resulting reset can destroy its answer.
+ * and the resulting reset can destroy its answer. HAProxy 2.6 loses that answer more often than
+ * 3.0, because it stops reading after a failed write.
  *
  * The lengths are compared as texts, because HAProxy reads a header's number with 32 bits. */
 void rules_render_uploads(struct strbuf *out)
