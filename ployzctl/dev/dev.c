@@ -18,11 +18,16 @@ static const struct config_row rows[] = {
 	  "others",
 	  0, 0 },
 	{ "keep", CONFIG_BOOL, offsetof(struct dev_config, keep), NULL, NULL,
-	  "keep the containers and their network on exit", 0, 0 },
+	  "keep the containers and their network on exit\n"
+	  "The next `dev` in the directory adopts them. Until then, no packet filter "
+	  "separates their namespaces.",
+	  0, 0 },
 	{ "demo", CONFIG_BOOL, offsetof(struct dev_config, demo), NULL, NULL,
 	  "deploy examples/hello.yaml when ready", 0, 0 },
 	{ "machines", CONFIG_INT, offsetof(struct dev_config, machines), NULL, "N",
-	  "simulate 1 to 9 machines, each in its own Linux namespaces", 0, 9 },
+	  "simulate 1 to 9 machines, each in its own Linux namespaces\n"
+	  "Only root can do so.",
+	  0, 9 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct dev_config, keep_store), NULL, NULL,
 	  "run the store on the first machine only, instead of on three machines", 0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct dev_config, name), NULL, "NAME",
@@ -30,10 +35,15 @@ static const struct config_row rows[] = {
 	{ "engine", CONFIG_STRING, offsetof(struct dev_config, engine), NULL, "unix://PATH|PROGRAM",
 	  "address of the container engine, or a program to run with a socket path as its "
 	  "argument; with --machines, `podman` or `fake`; by default, $DOCKER_HOST, Docker's "
-	  "socket or a private dockerd",
+	  "socket or a private dockerd\n"
+	  "Only root can start a dockerd. With `--machines`, a socket is refused. `fake` is "
+	  "built by `make tools`, and runs no containers: each instance answers HTTP "
+	  "requests with its name. It cannot run commands or freeze writers.",
 	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct dev_config, wireguard), "none", "KIND",
-	  "type of the mesh device: auto, kernel, userspace, none", 0, 0 },
+	  "type of the mesh device: auto, kernel, userspace, none\n"
+	  "With `--machines`, the default is `auto`.",
+	  0, 0 },
 	{ "join", CONFIG_STRING, offsetof(struct dev_config, join), NULL, "FIFO", NULL, 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct dev_config, operator_), NULL, "FILE", NULL, 0,
 	  0 },
@@ -64,7 +74,10 @@ static const struct config_row rows[] = {
 	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
 	  "127.0.0.1", "ADDRESS", "address on which the gateway listens for TCP routes", 0, 0 },
 	{ "gateway-ipv6", CONFIG_STRING, offsetof(struct dev_config, gateway_ipv6), NULL, "ADDRESS",
-	  "IPv6 address on which the gateway also listens, with the same ports", 0, 0 },
+	  "IPv6 address on which the gateway also listens, with the same ports\n"
+	  "With `--machines`, the machine 10.199.X.N has fd70:6c6f:797a:X::N, unless this "
+	  "host has no IPv6.",
+	  0, 0 },
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
 	  "ADDRESS:PORT",
 	  "address on which the resolver listens, in addition to the bridge; may be repeated", 0,

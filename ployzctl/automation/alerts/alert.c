@@ -73,9 +73,18 @@ static const struct config_row add_rows[] = {
 	{ "webhook", CONFIG_STRING, offsetof(struct add_options, webhook), NULL, "URL",
 	  "where problems are posted; - reads it from standard input", 0, 0 },
 	{ "format", CONFIG_STRING, offsetof(struct add_options, format), "json", "FORMAT",
-	  "json, slack (also for Mattermost and Discord) or ntfy", 0, 0 },
+	  "json, slack (also for Mattermost and Discord) or ntfy\n"
+	  "`json` is an object with `alert`, `machine`, `time`, `title`, `test`, and the "
+	  "lists `problems` and `ended`. Their items are problems as in ployz-wire(7); a "
+	  "daily reminder also has `repeated`. `slack` has at most 2,000 characters, and "
+	  "mentions no user or channel; for Discord, append `/slack` to the URL. `ntfy` is "
+	  "plain text of at most 4,096 bytes.",
+	  0, 0 },
 	{ "heartbeat", CONFIG_STRING, offsetof(struct add_options, heartbeat), NULL, "URL",
-	  "a monitor that is called while the checks run; - as for --webhook", 0, 0 },
+	  "a monitor that is called while the checks run; - as for --webhook\n"
+	  "The URL gets a GET every 15 to 30 seconds. If both URLs are on standard input, "
+	  "that of the webhook comes first.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_alert_add = { add_rows, sizeof(struct add_options), NULL };

@@ -21,10 +21,15 @@ struct protect_options {
 static const struct config_row rows[] = {
 	OPTION_DRY_RUN("only list what is protected and what is not"),
 	OPTION("off", CONFIG_BOOL, off, NULL,
-	       "remove the two schedules, and delete their standbys"),
+	       "remove the two schedules, and delete their standbys\n"
+	       "The standbys' earlier states are deleted too. A standby stays if its volume is "
+	       "lost, lacks its writes, or has just lost most of its data. Off-site backups and "
+	       "alerts stay."),
 	OPTION_YES(""),
 	OPTION("every", CONFIG_DURATION, every, "DURATION",
-	       "interval of the standbys' refresh; by default, 30s"),
+	       "interval of the standbys' refresh; by default, 30s\n"
+	       "The interval is 30s or whole minutes, and holds for later commands too. While a "
+	       "member runs an older version, the default is 15m."),
 	OPTION("offsite", CONFIG_STRING, offsite, "REPOSITORY",
 	       "also back up the cluster there, now and every night"),
 	OPTION("env-file", CONFIG_STRING, env_file, "FILE", "with --offsite: as for `offsite set`"),
@@ -32,7 +37,8 @@ static const struct config_row rows[] = {
 	OPTION("recovery-file", CONFIG_STRING, recovery_file, "FILE",
 	       "with --offsite: as for `offsite set`"),
 	OPTION("webhook", CONFIG_STRING, webhook, "URL",
-	       "also post problems there; - reads it from standard input"),
+	       "also post problems there; - reads it from standard input\n"
+	       "This adds or replaces the alert `protect`."),
 	OPTION("format", CONFIG_STRING, format, "FORMAT", "with --webhook: json, slack or ntfy"),
 	OPTION_VERBOSE("list each volume and each step"),
 	CONFIG_END,

@@ -27,7 +27,10 @@ static const struct config_row add_rows[] = {
 	{ "zone", CONFIG_STRING, offsetof(struct add_options, times.zone), NULL, "TZ",
 	  "time zone of the expression, such as Europe/Berlin; by default, UTC", 0, 0 },
 	{ "on-outage", CONFIG_DURATION, offsetof(struct add_options, on_outage), NULL, "DURATION",
-	  "also run this long after a machine has become unreachable or has returned", 0, 0 },
+	  "also run this long after a machine has become unreachable or has returned\n"
+	  "The range is 1s to 1h. A schedule of `heal` also runs as soon as a machine "
+	  "announces a shutdown.",
+	  0, 0 },
 	{ "timeout", CONFIG_DURATION, offsetof(struct add_options, timeout), "6h", "DURATION",
 	  "stop a run after this time", 0, 0 },
 	CONFIG_END,

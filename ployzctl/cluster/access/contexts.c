@@ -26,10 +26,15 @@ static const struct config_row add_rows[] = {
 	{ "namespaces", CONFIG_STRING, offsetof(struct context_options, namespaces), NULL, "LIST",
 	  "limit the new operator to these comma-separated namespaces", 0, 0 },
 	{ "from", CONFIG_STRING, offsetof(struct context_options, from), NULL, "FILE",
-	  "use the operator in this file from `operator add`; the ssh account needs no privilege",
+	  "use the operator in this file from `operator add`; the ssh account needs no privilege\n"
+	  "The account may be limited to the command `ployzctl context serve`.",
 	  0, 0 },
 	{ "ssh-option", CONFIG_STRV, offsetof(struct context_options, ssh), NULL, "OPTION",
-	  "pass this option to ssh with -o; may be repeated", 0, 0 },
+	  "pass this option to ssh with -o; may be repeated\n"
+	  "It overrides the options of ployzctl, which set time limits of 10 seconds and "
+	  "turn off forwarding. An option such as `ControlPath=none`, which begins with "
+	  "`Control`, ends the reuse of connections.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_context_add = { add_rows, sizeof(struct context_options), NULL };

@@ -35,21 +35,29 @@ static void operator_task_clear(struct operator_task *task)
 static const struct config_row add_rows[] = {
 	{ "namespaces", CONFIG_STRING, offsetof(struct operator_options, namespaces), NULL, "LIST",
 	  "comma-separated namespaces or patterns, such as 'pr-*', that the operator may deploy "
-	  "to; '*' for all except system",
+	  "to; '*' for all except system\n"
+	  "The operator may also read their manifests and output. No pattern matches "
+	  "`system`.",
 	  0, 0 },
 	{ "read-only", CONFIG_BOOL, offsetof(struct operator_options, read_only), NULL, NULL,
 	  "allow only reading state, plans and logs; by default, of all namespaces except system",
 	  0, 0 },
 	{ "branch-from", CONFIG_STRING, offsetof(struct operator_options, branch_from), NULL,
-	  "LIST", "allow branches of these namespaces, which disclose their data and secrets", 0,
-	  0 },
+	  "LIST",
+	  "allow branches of these namespaces, which disclose their data and secrets\n"
+	  "The list may have patterns. A branch also freezes the writers of its source "
+	  "while it copies their volumes.",
+	  0, 0 },
 	{ "system", CONFIG_BOOL, offsetof(struct operator_options, system), NULL, NULL,
-	  "allow deploys to namespace system, whose containers may have every privilege", 0, 0 },
+	  "allow deploys to namespace system, whose containers may have every privilege\n"
+	  "With `--cluster`, the operator may also give privileges to other namespaces.",
+	  0, 0 },
 	{ "cluster", CONFIG_BOOL, offsetof(struct operator_options, cluster), NULL, NULL,
 	  "allow changes to the store, machines, regions, policies and other operators", 0, 0 },
 	{ "key", CONFIG_STRING, offsetof(struct operator_options, key), NULL, "KEY",
-	  "the operator's ed25519 public key; by default, a key is generated for a new operator", 0,
-	  0 },
+	  "the operator's ed25519 public key; by default, a key is generated for a new operator\n"
+	  "The key has 64 hex digits. No context is written.",
+	  0, 0 },
 	{ "file", CONFIG_STRING, offsetof(struct operator_options, context), NULL, "FILE",
 	  "file for the new operator's context; by default, NAME.conf", 0, 0 },
 	CONFIG_END,

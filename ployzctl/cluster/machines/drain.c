@@ -6,10 +6,15 @@
 
 static const struct config_row drain_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct drain_options, all), NULL, NULL,
-	  "also move volumes, which pauses their services; exit with 1 if anything stays", 0, 0 },
+	  "also move volumes, which pauses their services; exit with 1 if anything stays\n"
+	  "Snapshots and standbys count, and so does a machine that does not list its "
+	  "copies.",
+	  0, 0 },
 	OPTION_YES(" before moving volumes"),
 	{ "no-move", CONFIG_BOOL, offsetof(struct drain_options, no_move), NULL, NULL,
-	  "only set the mark", 0, 0 },
+	  "only set the mark\n"
+	  "The next deploy of each namespace then moves the slots that have no volume.",
+	  0, 0 },
 	{ "rate", CONFIG_SIZE, offsetof(struct drain_options, rate), NULL, "R",
 	  "bytes per second for copying a volume while its services run, such as 20M", 0, 0 },
 	OPTION_WHY("recorded in the log"),

@@ -17,7 +17,9 @@ static const struct config_row rows[] = {
 	{ "unreachable-for", CONFIG_DURATION, offsetof(struct heal_options, unreachable_for), "1m",
 	  "DURATION", "how long a machine must have been unreachable", 0, 0 },
 	{ "await-schedule", CONFIG_BOOL, offsetof(struct heal_options, await_schedule), NULL, NULL,
-	  "in a shutdown: only wait until a schedule has moved this machine's replicas", 0, 0 },
+	  "in a shutdown: only wait until a schedule has moved this machine's replicas\n"
+	  "The command returns at once unless a schedule runs `heal` with `--on-outage`.",
+	  0, 0 },
 	OPTION_DRY_RUN("show what would be replaced, and change nothing"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,

@@ -17,13 +17,18 @@ static const struct config_row invite_rows[] = {
 	{ "lifetime", CONFIG_STRING, offsetof(struct invite_options, lifetime), INVITE_LIFETIME,
 	  "DURATION", "how long the token is valid, from 1m to 24h", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
-	  "region of the new machine; by default, the inviting machine's region", 0, 0 },
+	  "region of the new machine; by default, the inviting machine's region\n"
+	  "A region that does not exist is created with the role `compute`.",
+	  0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct invite_options, zone), NULL, "ZONE",
 	  "zone of the new machine", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
 	{ "no-operator", CONFIG_BOOL, offsetof(struct invite_options, no_operator), NULL, NULL,
-	  "do not give root on the new machine your scopes", 0, 0 },
+	  "do not give root on the new machine your scopes\n"
+	  "`operator grant` can do so later. The machine still gets the secrets, which its "
+	  "containers need.",
+	  0, 0 },
 	INVITE_ENDPOINT_ROW(struct invite_options),
 	CONFIG_END,
 };

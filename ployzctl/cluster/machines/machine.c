@@ -227,7 +227,9 @@ int verb_machine_inspect(struct ployzctl *ctl, const struct command *command)
 
 static const struct config_row label_rows[] = {
 	{ "region", CONFIG_STRING, offsetof(struct machine_options, region), NULL, "REGION",
-	  "move the machine into this region", 0, 0 },
+	  "move the machine into this region\n"
+	  "The region must exist.",
+	  0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct machine_options, zone), NULL, "ZONE",
 	  "set the zone, which is used to spread replicas; use - to remove the zone", 0, 0 },
 	CONFIG_END,
@@ -315,7 +317,11 @@ static const struct config_row state_rows[] = {
 const struct verb_options options_machine_state = { state_rows, 0, NULL };
 static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
-	  "remove the machine even if it is active or has instances or volumes", 0, 0 },
+	  "remove the machine even if it is active or has instances or volumes\n"
+	  "The data of its volumes is lost to the cluster, and so are the secrets that "
+	  "cannot be sealed to another machine. For the machine that takes over the store, "
+	  "the option acts as in `quorum set`.",
+	  0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
 	  "machine that takes over the removed machine's store", 0, 0 },
 	{ "wiped", CONFIG_BOOL, offsetof(struct machine_options, wiped), NULL, NULL,

@@ -2,7 +2,8 @@
 #include "ployzctl/cluster/machines/drain.h"
 
 static const struct config_row rows[] = {
-	OPTION_DRY_RUN("show what would move, and change nothing"),
+	OPTION_DRY_RUN("show what would move, and change nothing\n"
+		       "Each namespace is planned as if the others stayed where they are."),
 	OPTION_WAIT,
 	OPTION_VERBOSE("print the progress of each deploy"),
 	CONFIG_END,

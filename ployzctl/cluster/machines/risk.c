@@ -9,10 +9,14 @@ struct risk_options {
 };
 static const struct config_row rows[] = {
 	{ "zone", CONFIG_STRING, offsetof(struct risk_options, zone), NULL, "ZONE",
-	  "lose all machines of this zone", 0, 0 },
+	  "lose all machines of this zone\n"
+	  "The zone counts in every region, unless `--region` is given too.",
+	  0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct risk_options, region), NULL, "REGION",
 	  "lose all machines of this region", 0, 0 },
-	{ "all", CONFIG_BOOL, offsetof(struct risk_options, all), NULL, NULL, "lose all machines",
+	{ "all", CONFIG_BOOL, offsetof(struct risk_options, all), NULL, NULL,
+	  "lose all machines\n"
+	  "The restore on new machines is not planned.",
 	  0, 0 },
 	OPTION_VERBOSE("list each service and volume by itself"),
 	CONFIG_END,

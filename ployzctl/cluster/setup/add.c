@@ -10,7 +10,8 @@
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
 	  "install this package instead of that beside the client or the installed one; may be "
-	  "repeated",
+	  "repeated\n"
+	  "Each machine takes the files for its architecture.",
 	  0, 0 },
 	REMOTE_DIST_ROW(struct remote_options),
 	{ "engine", CONFIG_STRING, offsetof(struct remote_options, engine), NULL, "ENGINE",

@@ -10,7 +10,9 @@ static const struct config_row rows[] = {
 	  "zone of the machines", 0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct setup_options, wireguard), "auto", "KIND",
 	  "type of the mesh device (auto, kernel, userspace or none), unless set in the "
-	  "configuration",
+	  "configuration\n"
+	  "`auto` takes the kernel's WireGuard, or else wireguard-go. If neither works, the "
+	  "cluster has no mesh, and works on this machine alone.",
 	  0, 0 },
 	REMOTE_DIST_ROW(struct setup_options),
 	{ "package", CONFIG_STRV, offsetof(struct setup_options, packages), NULL, "FILE",

@@ -3,9 +3,14 @@
 
 static const struct config_row rows[] = {
 	{ "keep-containers", CONFIG_BOOL, offsetof(struct setup_options, keep_containers), NULL,
-	  NULL, "keep the containers and their network", 0, 0 },
+	  NULL,
+	  "keep the containers and their network\n"
+	  "They lose name resolution, routes and isolation.",
+	  0, 0 },
 	{ "keep-state", CONFIG_BOOL, offsetof(struct setup_options, keep_state), NULL, NULL,
-	  "keep the configuration, the keys and the store", 0, 0 },
+	  "keep the configuration, the keys and the store\n"
+	  "`ployz.target` stays enabled.",
+	  0, 0 },
 	OPTION_DRY_RUN("print the steps, and change nothing"),
 	OPTION_YES(""),
 	CONFIG_END,

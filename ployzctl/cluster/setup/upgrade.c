@@ -11,11 +11,17 @@
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
-	  "install this package instead of the newest version available from apt; may be repeated",
+	  "install this package instead of the newest version available from apt; may be repeated\n"
+	  "Each machine takes the files for its architecture. By default, packages beside "
+	  "the client take precedence over apt.",
 	  0, 0 },
 	REMOTE_DIST_ROW(struct remote_options),
 	{ "nats-server", CONFIG_BOOL, offsetof(struct remote_options, nats_server), NULL, NULL,
-	  "also change to the newest nats-server that the package carries", 0, 0 },
+	  "also change to the newest nats-server that the package carries\n"
+	  "A machine with a store is refused while an unnamed machine without one runs "
+	  "2.10. Version 2.10 cannot read the backups of the store that are made "
+	  "afterwards. See \"A change of series\" in ployz(8).",
+	  0, 0 },
 	REMOTE_SSH_ROW,
 	OPTION_YES(""),
 	CONFIG_END,

@@ -100,7 +100,9 @@ int verb_store_usage(struct ployzctl *ctl, _unused_ const struct command *comman
 
 static const struct config_row compact_rows[] = {
 	{ "keep", CONFIG_INT, offsetof(struct store_options, keep), COMPACT_KEEP, "N",
-	  "number of entries to keep for each subject", 1, 256 },
+	  "number of entries to keep for each subject\n"
+	  "The range is 1 to 256.",
+	  1, 256 },
 	OPTION_YES(""),
 	CONFIG_END,
 };
@@ -164,7 +166,10 @@ int verb_store_compact(struct ployzctl *ctl, const struct command *command)
 
 static const struct config_row accept_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct store_options, force), NULL, NULL,
-	  "accept the store even if meshd has detected no loss", 0, 0 },
+	  "accept the store even if meshd has detected no loss\n"
+	  "This is needed if a gateway or resolver has seen entries that were lost before "
+	  "meshd recorded them.",
+	  0, 0 },
 	OPTION_YES(""),
 	OPTION_WHY("recorded in meshd's log"),
 	CONFIG_END,

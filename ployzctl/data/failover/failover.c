@@ -9,13 +9,17 @@ struct failover_options {
 	bool no_backup, leave_paths;
 };
 static const struct config_row rows[] = {
-	OPTION_DRY_RUN("show what comes back and which writes are lost, and change nothing"),
+	OPTION_DRY_RUN(
+		"show what comes back and which writes are lost, and change nothing\n"
+		"The exit code is 1 if something would be left out, and 8 without a quorum."),
 	OPTION_YES(""),
 	{ "no-backup", CONFIG_BOOL, offsetof(struct failover_options, no_backup), NULL, NULL,
 	  "use only the copies on the machines, also if an off-site backup is newer", 0, 0 },
 	{ "leave-paths", CONFIG_BOOL, offsetof(struct failover_options, leave_paths), NULL, NULL,
-	  "also move a service with a lost volume if the contents of its host paths stay behind", 0,
-	  0 },
+	  "also move a service with a lost volume if the contents of its host paths stay behind\n"
+	  "The service gets the path of its new machine. Without this option, such a "
+	  "service is left out, also with `--yes`.",
+	  0, 0 },
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,

@@ -8,7 +8,11 @@ static const struct config_row rows[] = {
 	OPTIONS_SOURCE(struct restore_options),
 	OPTION_AT(struct restore_options),
 	{ "map", CONFIG_STRV, offsetof(struct restore_options, maps), NULL, "OLD=NEW",
-	  "let a machine take the place of one in the backup; may be repeated", 0, 0 },
+	  "let a machine take the place of one in the backup; may be repeated\n"
+	  "By default, that is the member with the same name, or else an active member that "
+	  "has the fewest so far. Placements and schedules follow the map. A volume stays "
+	  "on its machine if that answers.",
+	  0, 0 },
 	{ "as", CONFIG_STRING, offsetof(struct restore_options, as), NULL, "NEW",
 	  "restore the namespace as a branch with this name", 0, 0 },
 	{ "host", CONFIG_STRV, offsetof(struct restore_options, hosts), NULL, "OLD=NEW",
@@ -18,10 +22,16 @@ static const struct config_row rows[] = {
 	{ "allow-outside", CONFIG_BOOL, offsetof(struct restore_options, allow_outside), NULL, NULL,
 	  "with --as, let its containers reach the outside, with the secrets of the source", 0, 0 },
 	{ "internal", CONFIG_BOOL, offsetof(struct restore_options, internal), NULL, NULL,
-	  "let the containers of each namespace reach only each other; the default with --as", 0,
-	  0 },
+	  "let the containers of each namespace reach only each other; the default with --as\n"
+	  "The command refuses a volume, a namespace that has services and is not internal, "
+	  "and a service that an internal branch cannot have. Later deploys and restores "
+	  "keep the isolation. To end it and keep the data, run `ns rm`, and then `deploy "
+	  "--not-a-copy`.",
+	  0, 0 },
 	{ "abandon", CONFIG_BOOL, offsetof(struct restore_options, abandon), NULL, NULL,
-	  "give up an unfinished restore, and delete what it has downloaded", 0, 0 },
+	  "give up an unfinished restore, and delete what it has downloaded\n"
+	  "The images and records that the restore has imported stay.",
+	  0, 0 },
 	OPTION_YES(""),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,

@@ -21,21 +21,43 @@ struct set_options {
 };
 static const struct config_row rows[] = {
 	{ "env-file", CONFIG_STRING, offsetof(struct set_options, env_file), NULL, "FILE",
-	  "the repository's credentials, as lines NAME=VALUE", 0, 0 },
+	  "the repository's credentials, as lines NAME=VALUE\n"
+	  "The syntax is that of Compose's `.env`, but a backslash or `$` is text, except "
+	  "in a whole value `$NAME`, and in `${NAME}` with a variable that is set or has a "
+	  "default. S3 needs `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and takes "
+	  "`AWS_SESSION_TOKEN` and `AWS_REGION` or `AWS_DEFAULT_REGION`. A REST server "
+	  "takes `RESTIC_REST_USERNAME` and `RESTIC_REST_PASSWORD`. `RESTIC_PASSWORD` "
+	  "replaces the random password, and no variable is expanded in it. Other variables "
+	  "are refused, except a `RESTIC_REPOSITORY` that equals the argument.",
+	  0, 0 },
 	{ "ssh-key", CONFIG_STRING, offsetof(struct set_options, ssh_key), NULL, "FILE",
-	  "private key for SFTP, without a passphrase", 0, 0 },
+	  "private key for SFTP, without a passphrase\n"
+	  "No configuration file of ssh is read.",
+	  0, 0 },
 	{ "accept-host-key", CONFIG_BOOL, offsetof(struct set_options, accept_host_key), NULL, NULL,
 	  "trust the key that the SFTP server has now, in place of the stored one", 0, 0 },
 	{ "keep", CONFIG_STRING, offsetof(struct set_options, keep), NULL, "RULES",
-	  "which backups stay; at first, " KEEP_DEFAULT, 0, 0 },
+	  "which backups stay; at first, " KEEP_DEFAULT "\n"
+	  "`hourly`, `daily`, `weekly`, `monthly` and `yearly` keep the newest backup of "
+	  "each of that many last periods that have one. Periods are in UTC, and a week "
+	  "begins on Monday. `last` keeps that many backups; without it, all of the last 24 "
+	  "hours stay. With `all` in place of a list, nothing is ever removed.",
+	  0, 0 },
 	{ "images", CONFIG_STRING, offsetof(struct set_options, images), NULL, "WHICH",
 	  "`own` leaves out the images of outside registries; at first, `all`", 0, 0 },
 	{ "cron", CONFIG_STRING, offsetof(struct set_options, times.cron), NULL, "EXPR",
-	  "times of the backups; at first, '" CRON_DEFAULT "'", 0, 0 },
+	  "times of the backups; at first, '" CRON_DEFAULT "'\n"
+	  "See \"Times\" in ployzctl-schedule(1).",
+	  0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct set_options, times.zone), NULL, "TZ",
 	  "time zone of the expression, such as Europe/Berlin; at first, UTC", 0, 0 },
 	{ "recovery-file", CONFIG_STRING, offsetof(struct set_options, recovery_file), NULL, "FILE",
-	  "where to write the recovery file; by default, ~/.config/ployz/CLUSTER.recovery", 0, 0 },
+	  "where to write the recovery file; by default, ~/.config/ployz/CLUSTER.recovery\n"
+	  "On a machine of a cluster there is no default, because the file must outlast "
+	  "that machine. An existing file is never changed. It supplies the password and "
+	  "the keys if the cluster has no settings for that repository, and must agree with "
+	  "the resulting settings.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_offsite_set = { rows, sizeof(struct set_options), NULL };

@@ -15,12 +15,18 @@
 
 static const struct config_row rows[] = {
 	{ "allow-changes", CONFIG_BOOL, offsetof(struct mcp_options, allow_changes), NULL, NULL,
-	  "also offer deploy, rollback, restart, scale, heal and failover", 0, 0 },
+	  "also offer deploy, rollback, restart, scale, heal and failover\n"
+	  "Each needs a reason. `deploy` needs the digest of a plan, and `failover` the "
+	  "value for `--accept-loss`.",
+	  0, 0 },
 	{ "directory", CONFIG_STRING, offsetof(struct mcp_options, directory), NULL, "DIR",
 	  "let plan and deploy read the files below DIR; by default, they read no file", 0, 0 },
 	/* Most clients give up after 60 s. */
 	{ "timeout", CONFIG_DURATION, offsetof(struct mcp_options, timeout), "45s", "DURATION",
-	  "answer each call within this time; a change then continues", 0, 0 },
+	  "answer each call within this time; a change then continues\n"
+	  "The answer has the id of the deploy, which also outlasts the server. Any other "
+	  "call is stopped.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_mcp = { rows, sizeof(struct mcp_options), NULL };
