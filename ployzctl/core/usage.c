@@ -23,18 +23,28 @@ const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
 	  "print the wire objects, one per line", 0, 0 },
 	{ "output", CONFIG_STRING, offsetof(struct global_options, output), NULL, "wide|json",
-	  "(-o) wide: show every column in full, even on a narrow terminal; json: same as --json",
+	  "`wide`: show every column in full, even on a narrow terminal; `json`: same as --json "
+	  "(-o)",
 	  0, 0 },
 	{ "brief", CONFIG_BOOL, offsetof(struct global_options, brief), NULL, NULL,
-	  "print as few lines as on a terminal, as for the log of a CI job", 0, 0 },
+	  "print as few lines as on a terminal, as for the log of a CI job\n"
+	  "The output of a builder is printed only if it fails, and a wait gets one line a "
+	  "minute.",
+	  0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct global_options, bus), NULL, "URL",
 	  "address of the bus", 0, 0 },
 	{ "context", CONFIG_STRING, offsetof(struct global_options, context), NULL, "NAME|FILE",
-	  "a context file, or its name in ~/.config/ployz", 0, 0 },
+	  "a context file, or its name in ~/.config/ployz\n"
+	  "An address `ssh://[USER@]HOST[:PORT]` uses the key of a saved context that lists it. "
+	  "If there is none, the command first does what `context add` does.",
+	  0, 0 },
 	{ "dir", CONFIG_STRING, offsetof(struct global_options, dir), NULL, "DIR",
 	  "use the cluster started by `ployzctl dev --dir DIR`", 0, 0 },
 	{ "machine", CONFIG_STRING, offsetof(struct global_options, machine), NULL, "MACHINE",
-	  "send requests to the daemons on MACHINE, given as a name or an id", 0, 0 },
+	  "send requests to the daemons on MACHINE, given as a name or an id\n"
+	  "The default is the machine of the context. Verbs that act on this host, such as "
+	  "`init`, refuse the option.",
+	  0, 0 },
 	{ "version", CONFIG_BOOL, offsetof(struct global_options, version), NULL, NULL,
 	  "print the version", 0, 0 },
 	{ "help", CONFIG_BOOL, offsetof(struct global_options, help), NULL, NULL,

@@ -11,17 +11,25 @@ struct exec_options {
 static constexpr size_t RUN_ROWS = 4; /* the first rows, which `exec` lacks */
 static const struct config_row rows[] = {
 	{ "no-volumes", CONFIG_BOOL, offsetof(struct exec_options, no_volumes), NULL, NULL,
-	  "leave out the volumes of the service", 0, 0 },
+	  "leave out the volumes of the service\n"
+	  "Writes at their paths are discarded, and host paths stay mounted. The option is "
+	  "required if the instance has written to a VOLUME of its image.",
+	  0, 0 },
 	{ "rm", CONFIG_BOOL, offsetof(struct exec_options, remove), NULL, NULL,
 	  "no effect; the container is always removed", 0, 0 },
 	{ "write-volumes", CONFIG_BOOL, offsetof(struct exec_options, write_volumes), NULL, NULL,
-	  "allow writes to the volumes of a running database", 0, 0 },
+	  "allow writes to the volumes of a running database\n"
+	  "The option covers its host paths too. Its server is still refused.",
+	  0, 0 },
 	{ "with-entrypoint", CONFIG_BOOL, offsetof(struct exec_options, request.with_entrypoint),
 	  NULL, NULL, "pass the command to the entry point, as Compose does", 0, 0 },
 	{ "interactive", CONFIG_BOOL, offsetof(struct exec_options, request.input), NULL, NULL,
 	  "pass standard input (-i); the default, which =false turns off", 0, 0 },
 	{ "tty", CONFIG_BOOL, offsetof(struct exec_options, request.terminal), NULL, NULL,
-	  "give the command a terminal (-t); -it sets both", 0, 0 },
+	  "give the command a terminal (-t); -it sets both\n"
+	  "That is the default if standard input and output are a terminal. Input from a pipe or "
+	  "a file is refused.",
+	  0, 0 },
 	{ "no-tty", CONFIG_BOOL, offsetof(struct exec_options, no_terminal), NULL, NULL,
 	  "give the command no terminal, as in Compose (-T)", 0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct exec_options, request.env), NULL, "KEY=VALUE",

@@ -9,7 +9,9 @@ struct push_options {
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_STRV, offsetof(struct push_options, to), NULL, "MACHINE",
-	  "copy to this machine; may be repeated; by default, copy to all active machines", 0, 0 },
+	  "copy to this machine; may be repeated; by default, copy to all active machines\n"
+	  "A machine with a newer build gets the image only if this option names it.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_image_push = { rows, sizeof(struct push_options), NULL };

@@ -17,7 +17,11 @@ struct scale_options {
 };
 static const struct config_row rows[] = {
 	{ "accept-hidden-data", CONFIG_BOOL, offsetof(struct scale_options, accept_hidden_data),
-	  NULL, NULL, "start a service without the data that it has left", 0, 0 },
+	  NULL, NULL,
+	  "start a service without the data that it has left\n"
+	  "That is the data in its image's VOLUME. The option also lets it start on any one of "
+	  "several copies of a volume.",
+	  0, 0 },
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_WHY("stored with the revision; by default, the arguments"),
 	OPTION_WAIT,

@@ -20,57 +20,104 @@ struct project_options {
 
 #define OPTION(key, type, member, argument, help) \
 	{ key, type, offsetof(struct project_options, member), NULL, argument, help, 0, 0 }
-#define FILE_OPTIONS                                                                          \
-	OPTION("file", CONFIG_STRV, files.files, "FILE",                                      \
-	       "manifest or Compose file (-f), or - for standard input; by default, "         \
-	       "compose.yaml"),                                                               \
-		OPTION("namespace", CONFIG_STRING, files.ns, "NS",                            \
-		       "use this namespace instead of the file's; a branch keeps its hosts"), \
-		OPTION("env-file", CONFIG_STRV, files.env_files, "FILE",                      \
-		       "read the variables of a Compose file from here instead of .env"),     \
-		OPTION("profile", CONFIG_STRV, files.profiles, "NAME",                        \
-		       "include the services of this Compose profile"),                       \
-		OPTION("confine", CONFIG_STRING, files.confine, "DIR",                        \
-		       "read only files below DIR, ignore the environment, and build nothing")
+/* Only `deploy` has the details of the options that it shares, so the manual prints them once. */
+#define WITH_DETAILS(text) "\n" text
+#define NO_DETAILS(text)
+#define FILE_OPTIONS(details)                                                                    \
+	OPTION("file", CONFIG_STRV, files.files, "FILE",                                         \
+	       "manifest or Compose file (-f), or - for standard input; by default, "            \
+	       "compose.yaml" details(                                                           \
+		       "Each further Compose file overrides the earlier ones. Without "          \
+		       "the option, the files of the last deploy come before those "             \
+		       "that Compose would find.")),                                             \
+		OPTION("namespace", CONFIG_STRING, files.ns, "NS",                               \
+		       "use this namespace instead of the file's; a branch keeps its "           \
+		       "hosts" details(                                                          \
+			       "In a branch, the manifest gets the hosts, replicas and machine " \
+			       "that `branch` was given, and loses its other routes and its "    \
+			       "published ports.")),                                             \
+		OPTION("env-file", CONFIG_STRV, files.env_files, "FILE",                         \
+		       "read the variables of a Compose file from here instead of .env"),        \
+		OPTION("profile", CONFIG_STRV, files.profiles, "NAME",                           \
+		       "include the services of this Compose profile" details(                   \
+			       "By default, the profiles are those of the last deploy. An "      \
+			       "empty name selects none.")),                                     \
+		OPTION("confine", CONFIG_STRING, files.confine, "DIR",                           \
+		       "read only files below DIR, ignore the environment, and build "           \
+		       "nothing" details(                                                        \
+			       "Paths are relative to DIR. A link that leads outside is "        \
+			       "refused, also if another program creates it during the "         \
+			       "command. The first file's name must end in .yaml, .yml or "      \
+			       ".json, and standard input must be a manifest. `~` is not "       \
+			       "expanded."))
 
-static const struct config_row file_rows[] = { FILE_OPTIONS, CONFIG_END };
+static const struct config_row file_rows[] = { FILE_OPTIONS(NO_DETAILS), CONFIG_END };
 static const struct short_option file_shorts[] = { { 'f', "file" }, { 0, NULL } };
 const struct verb_options options_file = { file_rows, sizeof(struct project_options), file_shorts };
-#define NO_BUILD_OPTION                                 \
-	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
-	       "build nothing, and use the images that `image` names")
-#define KEEP_OPTION                                                        \
-	OPTION("keep-variables", CONFIG_BOOL, files.keeps_variables, NULL, \
-	       "keep the namespace's variables also if .env or an env file only lacks a line")
-#define TAKE_OVER_OPTIONS                                                                   \
-	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL,                             \
-	       "ignore a Compose project of this name on the machines, and its data"),      \
-		OPTION("accept-variables", CONFIG_BOOL, files.accepts_variables, NULL,      \
-		       "let variables return to replaced values, or differ in a takeover"), \
-		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,           \
-		       "take a project over although other containers use its networks"),   \
-		OPTION("accept-bypassed-rules", CONFIG_BOOL, accept_bypassed_rules, NULL,   \
-		       "make a first deploy although rules for visitors' addresses stop applying")
-#define HIDDEN_DATA_OPTION                                                  \
-	OPTION("accept-hidden-data", CONFIG_BOOL, accept_hidden_data, NULL, \
-	       "let a service lose a volume or a host path, or replace another project")
-#define NOT_A_COPY_OPTION                                   \
-	OPTION("not-a-copy", CONFIG_BOOL, not_a_copy, NULL, \
-	       "make an ordinary namespace under the name of a removed branch")
+#define NO_BUILD_OPTION(details)                                                       \
+	OPTION("no-build", CONFIG_BOOL, no_build, NULL,                                \
+	       "build nothing, and use the images that `image` names" details(         \
+		       "Without `image`, the name is NS-SERVICE. A machine must have " \
+		       "that image, or be able to pull it."))
+#define KEEP_OPTION(details)                                                                  \
+	OPTION("keep-variables", CONFIG_BOOL, files.keeps_variables, NULL,                    \
+	       "keep the namespace's variables also if .env or an env file only lacks a "     \
+	       "line" details("Without the option, values are kept only for an absent file, " \
+			      "and for the variables of `secret set`. A sealed value that "   \
+			      "would become readable is refused. The exit code is 5 if "      \
+			      "another command changes a kept value meanwhile."))
+#define TAKE_OVER_OPTIONS(details)                                                                 \
+	OPTION("no-take-over", CONFIG_BOOL, no_take_over, NULL,                                    \
+	       "ignore a Compose project of this name on the machines, and its data"),             \
+		OPTION("accept-variables", CONFIG_BOOL, files.accepts_variables, NULL,             \
+		       "let variables return to replaced values, or differ in a takeover" details( \
+			       "The option also covers secret files, and lets a kept value "       \
+			       "into a readable key. The namespace remembers the last 32 "         \
+			       "replaced values of each variable, and 200 in all. A takeover "     \
+			       "compares variables, commands and host paths by their hashes; "     \
+			       "for a key that may not take over, `plan` only warns.")),           \
+		OPTION("accept-neighbours", CONFIG_BOOL, accept_neighbours, NULL,                  \
+		       "take a project over although other containers use its networks" details(   \
+			       "The option also accepts a proxy on the ports that the routes "     \
+			       "need. The gateway's fallback needs no option if the project "      \
+			       "has an HTTP route.")),                                             \
+		OPTION("accept-bypassed-rules", CONFIG_BOOL, accept_bypassed_rules, NULL,          \
+		       "make a first deploy although rules for visitors' addresses stop "          \
+		       "applying" details(                                                         \
+			       "The check covers routes without `allow`. It finds rules in the "   \
+			       "chain DOCKER-USER, and in the configuration of nginx, Caddy, "     \
+			       "Traefik, Apache, HAProxy and BusyBox. A rule does not count if "   \
+			       "the service takes the address from X-Forwarded-For or the "        \
+			       "PROXY protocol."))
+#define HIDDEN_DATA_OPTION(details)                                                              \
+	OPTION("accept-hidden-data", CONFIG_BOOL, accept_hidden_data, NULL,                      \
+	       "let a service lose a volume or a host path, or replace another project" details( \
+		       "The hidden data stays on its machine, except that an explicit "          \
+		       "`update: start-first` deletes the data in an image's VOLUME. "           \
+		       "The manual lists the cases under HIDDEN DATA."))
+#define NOT_A_COPY_OPTION(details)                                                      \
+	OPTION("not-a-copy", CONFIG_BOOL, not_a_copy, NULL,                             \
+	       "make an ordinary namespace under the name of a removed branch" details( \
+		       "Such a namespace reaches the outside. A failed branch and a "   \
+		       "removed `offsite restore --internal` need the option too. It "  \
+		       "is refused while the copy has services, or the branch has "     \
+		       "volumes."))
 #define REHEARSAL_OPTIONS                                                                  \
 	OPTION("accept-broken-old-code", CONFIG_BOOL, accepts.broken_old_code, NULL,       \
 	       "with --rehearse, accept that the old code fails on the new schema"),       \
 		OPTION("accept-slow-migration", CONFIG_BOOL, accepts.slow_migration, NULL, \
 		       "with --rehearse, accept that requests may wait for more than 5 s")
 static const struct config_row plan_rows[] = {
-	FILE_OPTIONS,
-	NO_BUILD_OPTION,
-	KEEP_OPTION,
-	TAKE_OVER_OPTIONS,
-	HIDDEN_DATA_OPTION,
-	NOT_A_COPY_OPTION,
+	FILE_OPTIONS(NO_DETAILS),
+	NO_BUILD_OPTION(NO_DETAILS),
+	KEEP_OPTION(NO_DETAILS),
+	TAKE_OVER_OPTIONS(NO_DETAILS),
+	HIDDEN_DATA_OPTION(NO_DETAILS),
+	NOT_A_COPY_OPTION(NO_DETAILS),
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
-	       "also build the release, and try it on an isolated copy of the data"),
+	       "also build the release, and try it on an isolated copy of the data\n"
+	       "This needs a key that may deploy, and may freeze the writers of the volumes. If "
+	       "the rehearsal passes, the exit code is that of the plan."),
 	REHEARSAL_OPTIONS,
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
@@ -79,24 +126,32 @@ static const struct config_row plan_rows[] = {
 };
 const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
-	FILE_OPTIONS,
+	FILE_OPTIONS(WITH_DETAILS),
 	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
 	  "build also the images that are published, or whose sources are unchanged", 0, 0 },
-	NO_BUILD_OPTION,
-	KEEP_OPTION,
+	NO_BUILD_OPTION(WITH_DETAILS),
+	KEEP_OPTION(WITH_DETAILS),
 	OPTION("take-over", CONFIG_BOOL, take_over, NULL,
-	       "stop the Compose project of this name on a machine, and take its data"),
-	TAKE_OVER_OPTIONS,
-	HIDDEN_DATA_OPTION,
-	NOT_A_COPY_OPTION,
+	       "stop the Compose project of this name on a machine, and take its data\n"
+	       "The deploy copies the volumes and data directories on their machine, stops the "
+	       "containers for the final pass, and starts the same images. It is refused if "
+	       "another running container mounts such a volume, or can write to such a directory. "
+	       "Without a terminal, a takeover needs this option or --no-take-over, even with "
+	       "--yes."),
+	TAKE_OVER_OPTIONS(WITH_DETAILS),
+	HIDDEN_DATA_OPTION(WITH_DETAILS),
+	NOT_A_COPY_OPTION(WITH_DETAILS),
 	OPTION("pull", CONFIG_BOOL, pull, NULL,
-	       "ask the registry for the images of all services, or of the named ones"),
+	       "ask the registry for the images of all services, or of the named ones\n"
+	       "Their builds pull the base images. Images under `localhost/` and those with "
+	       "`pull: never` are left out. An instance whose image is unchanged is kept."),
 	OPTION("no-port-check", CONFIG_BOOL, no_port_check, NULL, HELP_NO_PORT_CHECK),
 	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
 	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
 	OPTION_YES(" before removing all services"),
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
-	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
+	  "sequence number of the approved plan; exit with 5 if the namespace has since changed\n"
+	  "The default is that of the plan which the command shows.",
 	  -1, INT64_MAX },
 	OPTION("rehearse", CONFIG_BOOL, rehearse, NULL,
 	       "first try the release on an isolated copy of the data"),
@@ -104,11 +159,14 @@ static const struct config_row deploy_rows[] = {
 	OPTION("accept-unrehearsed", CONFIG_BOOL, accepts.unrehearsed, NULL,
 	       "with --rehearse, deploy also if the release cannot be rehearsed"),
 	OPTION("watch", CONFIG_STRING, watch, "DURATION",
-	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
+	       "then watch for this long, and exit with 10 if errors or restarts have increased\n"
+	       "The duration is from 1 second to 24 hours."),
 	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
 	       "with --watch, roll such a revision back, without its data"),
-	OPTION_DRY_RUN("show the plan, and build and change nothing"),
-	OPTION_DEPLOY_WHY,
+	OPTION_DRY_RUN("show the plan, and build and change nothing\n"
+		       "Unlike `plan`, the command exits with 0 also if there are changes."),
+	OPTION_WHY("stored with the revision\n"
+		   "By default, it is the Git commit of the file's directory, with its subject."),
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,

@@ -18,11 +18,17 @@ static const struct config_row rows[] = {
 	{ "ca", CONFIG_STRING, offsetof(struct acme_options, ca), NULL, "FILE",
 	  "root certificate of a private CA's directory", 0, 0 },
 	{ "eab", CONFIG_STRING, offsetof(struct acme_options, eab), NULL, "FILE",
-	  "external account binding, as one line KID:HMAC", 0, 0 },
+	  "external account binding, as one line KID:HMAC\n"
+	  "With Debian's lego, it needs the setting `eab-in-argument` of certd(8).",
+	  0, 0 },
 	{ "dns", CONFIG_STRING, offsetof(struct acme_options, dns), NULL, "PROVIDER",
-	  "lego's DNS provider, for wildcards", 0, 0 },
+	  "lego's DNS provider, for wildcards\n"
+	  "The providers `exec` and `manual` are refused.",
+	  0, 0 },
 	{ "dns-env", CONFIG_STRING, offsetof(struct acme_options, dns_env), NULL, "FILE",
-	  "the provider's variables, as lines NAME=VALUE", 0, 0 },
+	  "the provider's variables, as lines NAME=VALUE\n"
+	  "Outside quotes, a `#` after a blank begins a comment.",
+	  0, 0 },
 	{ "dns-resolver", CONFIG_STRV, offsetof(struct acme_options, resolvers), NULL, "HOST:PORT",
 	  "resolver through which lego looks for its record; may be given several times", 0, 0 },
 	CONFIG_END,

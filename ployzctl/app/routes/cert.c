@@ -56,7 +56,9 @@ int verb_cert_ls(struct ployzctl *ctl, const struct command *command)
 
 static const struct config_row renew_rows[] = {
 	{ "no-check", CONFIG_BOOL, offsetof(struct cert_request, unchecked), NULL, NULL,
-	  "order without testing that the name leads here, also at later renewals", 0, 0 },
+	  "order without testing that the name leads here, also at later renewals\n"
+	  "That lasts until the command is run without the option.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_cert_renew = { renew_rows, sizeof(struct cert_request), NULL };

@@ -6,7 +6,9 @@
 
 static const struct config_row pause_rows[] = {
 	{ "message", CONFIG_STRING, offsetof(struct pause_change, message), NULL, "TEXT",
-	  "text for the maintenance page", 0, 0 },
+	  "text for the maintenance page\n"
+	  "It has at most 500 bytes.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_route_pause = { pause_rows, sizeof(struct pause_change), NULL };

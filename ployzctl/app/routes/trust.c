@@ -21,9 +21,14 @@ struct trust_options {
 
 static const struct config_row trust_rows[] = {
 	{ "proxy-protocol", CONFIG_BOOL, offsetof(struct trust_options, proxy_protocol), NULL, NULL,
-	  "require the PROXY protocol on their connections", 0, 0 },
+	  "require the PROXY protocol on their connections\n"
+	  "No machine of the cluster may be among their addresses.",
+	  0, 0 },
 	{ "header", CONFIG_STRV, offsetof(struct trust_options, headers), NULL, "NAME",
-	  "also believe this header, such as X-Real-IP, or `none`; may be repeated", 0, 0 },
+	  "also believe this header, such as X-Real-IP, or `none`; may be repeated\n"
+	  "X-Forwarded-For and X-Forwarded-Proto are always believed, and up to 16 others may be "
+	  "given. Without a network, the list stays.",
+	  0, 0 },
 	{ "none", CONFIG_BOOL, offsetof(struct trust_options, none), NULL, NULL, "empty the list",
 	  0, 0 },
 	OPTION_YES(" before a proxy or the PROXY protocol is dropped"),

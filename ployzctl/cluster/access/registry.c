@@ -114,9 +114,11 @@ struct login_options {
 };
 static const struct config_row login_rows[] = {
 	{ "username", CONFIG_STRING, offsetof(struct login_options, username), NULL, "USER",
-	  "(-u) read this user's password instead of importing Docker's credentials", 0, 0 },
+	  "read this user's password instead of importing Docker's credentials (-u)\n"
+	  "The password or access token comes from standard input.",
+	  0, 0 },
 	{ "file", CONFIG_STRING, offsetof(struct login_options, file), NULL, "FILE",
-	  "(-f) Docker's config.json; with --username, a file with the password", 0, 0 },
+	  "Docker's config.json (-f); with --username, a file with the password", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option login_shorts[] = { { 'u', "username" },

@@ -24,7 +24,10 @@ static const struct config_row set_rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct set_options, file), NULL, "FILE",
 	  "file with the value (-f); by default, standard input", 0, 0 },
 	{ "raw", CONFIG_BOOL, offsetof(struct set_options, raw), NULL, NULL,
-	  "keep every byte, also of a single line of text", 0, 0 },
+	  "keep every byte, also of a single line of text\n"
+	  "Otherwise one line is stored as UTF-8, without a byte order mark or line end. UTF-16 "
+	  "counts as text only with a byte order mark.",
+	  0, 0 },
 	OPTION_IN,
 	CONFIG_END,
 };

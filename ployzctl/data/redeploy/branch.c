@@ -23,36 +23,69 @@ static const struct config_row rows[] = {
 	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
 	  "whether the volumes are copies or start empty", 0, 0 },
 	{ "at", CONFIG_STRING, offsetof(struct branch_options, at), NULL, "TIME",
-	  "use the data and the revision of this time, such as 14:02 or 10m", 0, 0 },
+	  "use the data and the revision of this time, such as 14:02 or 10m\n"
+	  "The source is not frozen. A volume that is shared or has `backup: false` starts empty. "
+	  "See \"Earlier states\" in ployzctl-volume(1).",
+	  0, 0 },
 	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
 	  "keep the routes of a host (*: the default route) under a new name; may be repeated", 0,
 	  0 },
 	{ "auth", CONFIG_STRING, offsetof(struct branch_options, auth), NULL, "FILE",
-	  "ask visitors for a password of this file (-: standard input), with lines USER:PASSWORD",
+	  "ask visitors for a password of this file (-: standard input), with lines USER:PASSWORD\n"
+	  "The file becomes the secret `branch-auth`, and replaces a route's own `auth`. A route "
+	  "with `tls: passthrough` is refused.",
 	  0, 0 },
 	{ "tls", CONFIG_BOOL, offsetof(struct branch_options, tls), NULL, NULL,
 	  "get certificates for its hosts; the default with --auth, if the cluster can", 0, 0 },
 	{ "no-tls", CONFIG_BOOL, offsetof(struct branch_options, no_tls), NULL, NULL,
 	  "get no certificates because of --auth", 0, 0 },
 	{ "allow-outside", CONFIG_BOOL, offsetof(struct branch_options, allow_outside), NULL, NULL,
-	  "let its containers reach the outside, with the secrets of the source", 0, 0 },
+	  "let its containers reach the outside, with the secrets of the source\n"
+	  "The command names the shared secrets, and asks on a terminal. The option is refused if "
+	  "the source is an internal branch.",
+	  0, 0 },
 	{ "internal", CONFIG_BOOL, offsetof(struct branch_options, internal), NULL, NULL,
-	  "let its containers connect only to each other; the default", 0, 0 },
+	  "let its containers connect only to each other; the default\n"
+	  "Routes, `exec` and `port-forward` work, but no other namespace can connect. Such a "
+	  "branch refuses the host's network, privileged services, devices without a CDI name, "
+	  "host paths that are writable or may have a socket, and added capabilities other than "
+	  "IPC_LOCK, SYS_NICE, SYS_PTRACE and SYS_RESOURCE. A machine with `isolation = off` "
+	  "creates none of its containers.",
+	  0, 0 },
 	{ "expire", CONFIG_STRING, offsetof(struct branch_options, expire), NULL, "DURATION",
-	  "remove it with its volumes after this long without a deploy or rollback", 0, 0 },
+	  "remove it with its volumes after this long without a deploy or rollback\n"
+	  "The minimum is 10 seconds. A promotion and a deploy without changes count too. The "
+	  "secrets are removed as well. The date does not pass to a branch of the branch, to a "
+	  "later namespace of its name, or through the restore of a backup.",
+	  0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
-	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated", 0,
-	  0 },
+	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated\n"
+	  "A deploy or rollback that would change such a variable is refused. A branch of the "
+	  "branch has it too.",
+	  0, 0 },
 	{ "env-file", CONFIG_STRV, offsetof(struct branch_options, env_files), NULL, "FILE",
-	  "replace the variables of this file, also in later deploys, and keep them secret", 0, 0 },
+	  "replace the variables of this file, also in later deploys, and keep them secret\n"
+	  "The file becomes the secret `ployz-branch-env`. Unlike --env, it adds no variable to a "
+	  "service. Both options also replace a Compose variable within longer values. They "
+	  "refuse one that selects an image, a build, a mount, a file, a device, a user, a "
+	  "directory or a host name. In other keys, such as a port, the value applies from the "
+	  "next deploy. An empty value does not select the default of `${NAME:-default}`.",
+	  0, 0 },
 	{ "reset-env", CONFIG_BOOL, offsetof(struct branch_options, reset_env), NULL, NULL,
 	  "do not keep the variables of an earlier branch of this name", 0, 0 },
 	{ "replicas", CONFIG_INT, offsetof(struct branch_options, replicas), NULL, "N",
-	  "replicas of each service that can have several", 1, 1000 },
+	  "replicas of each service that can have several\n"
+	  "That excludes a service that is global, has no replicas, or writes to an exclusive "
+	  "volume.",
+	  1, 1000 },
 	{ "to", CONFIG_STRING, offsetof(struct branch_options, to), NULL, "MACHINE",
-	  "run the whole branch on this machine", 0, 0 },
+	  "run the whole branch on this machine\n"
+	  "The services' `placement` is ignored.",
+	  0, 0 },
 	{ "copy-secrets", CONFIG_BOOL, offsetof(struct branch_options, copy_secrets), NULL, NULL,
-	  "copy a secret also if an earlier branch of this name had its own", 0, 0 },
+	  "copy a secret also if an earlier branch of this name had its own\n"
+	  "Without the option, the command is refused until that secret is stored again.",
+	  0, 0 },
 	OPTION_YES(""),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,

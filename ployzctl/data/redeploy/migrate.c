@@ -12,15 +12,27 @@ struct migrate_options {
 
 static const struct config_row rows[] = {
 	{ "to", CONFIG_STRING, offsetof(struct migrate_options, to), NULL, "MACHINE",
-	  "machine to which the service moves", 0, 0 },
+	  "machine to which the service moves\n"
+	  "The option is required without --from-standby. With it, the default is the machine "
+	  "with the newest standbys of all the volumes.",
+	  0, 0 },
 	{ "from-standby", CONFIG_BOOL, offsetof(struct migrate_options, from_standby), NULL, NULL,
-	  "continue on the standbys of its volumes, because their machine is dead", 0, 0 },
+	  "continue on the standbys of its volumes, because their machine is dead\n"
+	  "The writes since the last refresh are lost; the command states the age of the data, "
+	  "and asks. It is refused while that machine runs, unless the volumes are missing there. "
+	  "While the machine is a member, the exit code is 7. If it is only cut off, its instance "
+	  "keeps running without traffic from the others, until the machine reads the commit.",
+	  0, 0 },
 	{ "accept-loss", CONFIG_STRING, offsetof(struct migrate_options, accept_loss), NULL, "LOSS",
 	  "in place of the question, accept only this loss; any other value shows it, and exits "
-	  "with 5",
+	  "with 5\n"
+	  "The option needs --from-standby, and applies also with --yes. A value holds for 15 "
+	  "minutes, and only for the standbys that were shown with it.",
 	  0, 0 },
 	{ "leave-paths", CONFIG_BOOL, offsetof(struct migrate_options, leave_paths), NULL, NULL,
-	  "move a service without the data of its writable host paths", 0, 0 },
+	  "move a service without the data of its writable host paths\n"
+	  "The option is not needed if the service's machine is down.",
+	  0, 0 },
 	OPTION_YES(" before moving volumes"),
 	OPTION_DEPLOY_DRY_RUN,
 	{ "rate", CONFIG_SIZE, offsetof(struct migrate_options, rate), NULL, "R",

@@ -9,14 +9,28 @@ struct rollback_options {
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct rollback_options, to), NULL, "N",
-	  "revision to deploy; by default, the previous revision", 1, INT64_MAX },
+	  "revision to deploy; by default, the previous revision\n"
+	  "That is the one before the last deploy, promotion, scale, rollback, removal or "
+	  "off-site restore. Restarts, moves, changes of volumes, failovers and scheduled scales "
+	  "are skipped.",
+	  1, INT64_MAX },
 	{ "current", CONFIG_BOOL, offsetof(struct rollback_options, current), NULL, NULL,
 	  "deploy the committed revision again, to start the instances that it lacks", 0, 0 },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
-	  "also return the volumes to their data from the end of that revision", 0, 0 },
+	  "also return the volumes to their data from the end of that revision\n"
+	  "The data comes from the snapshots of the deploy that replaced the revision, or else "
+	  "from the last earlier state up to its end. For the committed revision, it is the state "
+	  "before its last failed migration. The command states the age of the data, and asks. "
+	  "Every replaced instance stops first, within 10 seconds, and starts again if the "
+	  "rollback fails.",
+	  0, 0 },
 	{ "accept-variables", CONFIG_BOOL, offsetof(struct rollback_options, accept_variables),
-	  NULL, NULL, "also return to the variables and secrets that have been replaced since", 0,
-	  0 },
+	  NULL, NULL,
+	  "also return to the variables and secrets that have been replaced since\n"
+	  "Without the option, they keep their newest values, unless they are part of a release. "
+	  "If the revision differs in nothing else, the exit code is then 6. With --with-data, "
+	  "they always return.",
+	  0, 0 },
 	{ "no-port-check", CONFIG_BOOL, offsetof(struct rollback_options, no_port_check), NULL,
 	  NULL, HELP_NO_PORT_CHECK, 0, 0 },
 	OPTION_YES(" before removing all services, replacing data or starting without it"),

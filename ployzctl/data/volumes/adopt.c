@@ -10,9 +10,16 @@ static const struct config_row rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct adopt_options, on), NULL, "MACHINE",
 	  "machine that has the data", 0, 0 },
 	{ "from", CONFIG_STRING, offsetof(struct adopt_options, from), NULL, "ENGINE-VOLUME",
-	  "copy the data from this volume of the container engine", 0, 0 },
+	  "copy the data from this volume of the container engine\n"
+	  "The source stays unchanged. It may be a volume of Compose, a replaced copy, a snapshot "
+	  "or standby of this volume, or `image-ID`. No running container may mount it. Without "
+	  "the option, the machine's newest copy that is not replaced is adopted.",
+	  0, 0 },
 	{ "accept-hidden-data", CONFIG_BOOL, offsetof(struct adopt_options, accept_hidden_data),
-	  NULL, NULL, "adopt the data although the volume has a newer copy", 0, 0 },
+	  NULL, NULL,
+	  "adopt the data although the volume has a newer copy\n"
+	  "A newer backup needs the option too.",
+	  0, 0 },
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	CONFIG_END,

@@ -11,7 +11,10 @@ struct capture_options {
 };
 static const struct config_row snapshot_rows[] = {
 	{ "name", CONFIG_STRING, offsetof(struct capture_options, name), NULL, "NAME",
-	  "name of the snapshot; by default, it is made from the time", 0, 0 },
+	  "name of the snapshot; by default, it is made from the time\n"
+	  "That form, such as `s20260101-235959` in UTC, is reserved. `volume prune` keeps every "
+	  "snapshot with another name.",
+	  0, 0 },
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,

@@ -9,7 +9,11 @@ struct ns_rm_options {
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_BOOL, offsetof(struct ns_rm_options, volumes), NULL, NULL,
-	  "also delete the volumes, with all their copies", 0, 0 },
+	  "also delete the volumes, with all their copies\n"
+	  "This works as `volume rm` does, also if the services are already removed. The "
+	  "namespace's images are not kept for a rollback. For a branch, the secrets are deleted "
+	  "too.",
+	  0, 0 },
 	{ "expired", CONFIG_BOOL, offsetof(struct ns_rm_options, expired), NULL, NULL,
 	  "with --volumes: refuse unless it is a branch whose date has passed", 0, 0 },
 	OPTION_YES(""),

@@ -114,7 +114,10 @@ struct prune_options {
 };
 static const struct config_row prune_rows[] = {
 	{ "older-than", CONFIG_DURATION, offsetof(struct prune_options, older_than), NULL,
-	  "DURATION", "delete only what was taken or replaced more than this time ago", 0, 0 },
+	  "DURATION",
+	  "delete only what was taken or replaced more than this time ago\n"
+	  "The age follows this machine's clock. A copy without a recorded time is kept.",
+	  0, 0 },
 	OPTION_YES(""),
 	CONFIG_END,
 };

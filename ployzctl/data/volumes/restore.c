@@ -299,10 +299,15 @@ struct restore_options {
 };
 static const struct config_row rows[] = {
 	{ "at", CONFIG_STRING, offsetof(struct restore_options, at), NULL, "TIME",
-	  "in place of a snapshot, use the newest state up to this time, such as 14:02 or 10m", 0,
-	  0 },
+	  "in place of a snapshot, use the newest state up to this time, such as 14:02 or 10m\n"
+	  "For a whole namespace, each volume needs such a state, unless it is shared or has "
+	  "`backup: false`.",
+	  0, 0 },
 	{ "generation", CONFIG_INT, offsetof(struct restore_options, generation), NULL, "N",
-	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
+	  "use this one of several snapshots or standbys with that name\n"
+	  "The option needs NS/VOLUME, and also selects a copy from which the volume does not "
+	  "descend. `volume ls -o wide` shows the generations.",
+	  1, INT64_MAX },
 	OPTION_YES(""),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,

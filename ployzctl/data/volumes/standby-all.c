@@ -5,12 +5,21 @@
 
 static const struct config_row standby_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct standby_options, on), NULL, "MACHINE",
-	  "machine that keeps the standby; by default, the one that has it, or else a suitable one",
+	  "machine that keeps the standby; by default, the one that has it, or else a suitable "
+	  "one\n"
+	  "A suitable machine is active, has room, and may run the services; one in another zone "
+	  "or region is preferred. If there is none, the exit code is 6. Volumes that a failover "
+	  "needs together get the same machine.",
 	  0, 0 },
 	{ "rate", CONFIG_SIZE, offsetof(struct standby_options, rate), NULL, "R",
 	  "bytes per second while the services run, such as 20M; by default, unlimited", 0, 0 },
 	{ "all", CONFIG_BOOL, offsetof(struct standby_options, all), NULL, NULL,
-	  "every volume of the cluster that needs a standby and has room for one", 0, 0 },
+	  "every volume of the cluster that needs a standby and has room for one\n"
+	  "The option replaces the argument and --on. It covers the mounted volumes, except those "
+	  "of branches, shared ones, those with `standby: false` or `backup: false`, and those "
+	  "that another schedule of this verb names. A skipped volume is named, and does not "
+	  "change the exit code.",
+	  0, 0 },
 	OPTION_MAX_PAUSE,
 	OPTION_WAIT,
 	CONFIG_END,

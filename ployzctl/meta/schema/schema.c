@@ -13,7 +13,12 @@ static const struct config_row schema_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct schema_options, all), NULL, NULL, "show every schema",
 	  0, 0 },
 	{ "json-schema", CONFIG_BOOL, offsetof(struct schema_options, json_schema), NULL, NULL,
-	  "print the JSON Schema NAME, or list the names", 0, 0 },
+	  "print the JSON Schema NAME, or list the names\n"
+	  "`manifest` checks a manifest, and `x-ployz` those sections of a Compose file. The name "
+	  "of a verb gives the schema of each line that it prints with --json; a later version "
+	  "may add fields. `verbs` has all of those. The three named schemas (draft-07) are "
+	  "installed in /usr/share/ployz/schemas.",
+	  0, 0 },
 	{ "reference", CONFIG_BOOL, offsetof(struct schema_options, reference), nullptr, nullptr,
 	  "print the texts of all keys, problems and warnings as JSON", 0, 0 },
 	CONFIG_END,

@@ -12,7 +12,9 @@ static const struct config_row dns_rows[] = {
 	{ "as", CONFIG_STRING, offsetof(struct dns_options, as), NULL, "NS",
 	  "resolve the name as a container in this namespace would", 0, 0 },
 	{ "type", CONFIG_STRING, offsetof(struct dns_options, type), "A", "TYPE",
-	  "a record type, such as A, SRV or TXT", 0, 0 },
+	  "a record type, such as A, SRV or TXT\n"
+	  "AAAA is accepted too.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_dns_query = { dns_rows, sizeof(struct dns_options), NULL };

@@ -13,7 +13,9 @@ struct events_options {
 };
 static const struct config_row events_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct events_options, follow), NULL, NULL,
-	  "print new entries as they arrive (-f)", 0, 0 },
+	  "print new entries as they arrive (-f)\n"
+	  "An interrupt ends the command with 0.",
+	  0, 0 },
 	{ "since", CONFIG_STRING, offsetof(struct events_options, since), NULL, "WHEN",
 	  "start at a duration or a time such as 10m or 14:30, or at a sequence number of the "
 	  "intent stream; by default, show the last 50 entries",

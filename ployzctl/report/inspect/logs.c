@@ -9,28 +9,46 @@
 
 static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
-	  "print new lines as they arrive (-f)", 0, 0 },
+	  "print new lines as they arrive (-f)\n"
+	  "Instances that start later are included. An interrupt ends the command with 0.",
+	  0, 0 },
 	{ "since", CONFIG_STRING, offsetof(struct logs_options, since), NULL, "WHEN",
 	  "show only lines newer than WHEN, a duration or a time such as 10m, 2d or "
-	  "2026-01-31T14:30",
+	  "2026-01-31T14:30\n"
+	  "WHEN may also be a time of today, such as 14:30, or a date. A time is local unless it "
+	  "ends in Z or an offset. A time in the future is refused.",
 	  0, 0 },
 	{ "until", CONFIG_STRING, offsetof(struct logs_options, until), NULL, "WHEN",
-	  "show only lines older than WHEN", 0, 0 },
+	  "show only lines older than WHEN\n"
+	  "A time includes its whole second.",
+	  0, 0 },
 	{ "grep", CONFIG_STRV, offsetof(struct logs_options, grep), NULL, "TEXT",
-	  "show only lines that contain TEXT, which is not a pattern; repeat it for alternatives",
+	  "show only lines that contain TEXT, which is not a pattern; repeat it for alternatives\n"
+	  "Case matters. At most 16 texts may be given.",
 	  0, 0 },
 	{ "tail", CONFIG_STRING, offsetof(struct logs_options, tail), "all", "N",
-	  "show only the last N lines of each replica (-n)", 0, 0 },
+	  "show only the last N lines of each replica (-n)\n"
+	  "The count covers all instances that the slot has had.",
+	  0, 0 },
 	{ "timestamps", CONFIG_BOOL, offsetof(struct logs_options, timestamps), NULL, NULL,
-	  "begin each line with the time at which it was written (-t)", 0, 0 },
+	  "begin each line with the time at which it was written (-t)\n"
+	  "The time is in UTC.",
+	  0, 0 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
-	  "print the output unescaped, even on a terminal", 0, 0 },
+	  "print the output unescaped, even on a terminal\n"
+	  "A container can then send escape sequences to the terminal.",
+	  0, 0 },
 	{ "previous", CONFIG_BOOL, offsetof(struct logs_options, previous), NULL, NULL,
 	  "show only the instances that were last replaced (-p)", 0, 0 },
 	{ "deploy", CONFIG_STRING, offsetof(struct logs_options, deploy), NULL, "ID",
-	  "show only the containers that this failed deploy removed", 0, 0 },
+	  "show only the containers that this failed deploy removed\n"
+	  "That includes a failed `pre_deploy` command. No TARGET is needed.",
+	  0, 0 },
 	{ "gateway", CONFIG_BOOL, offsetof(struct logs_options, gateway), NULL, NULL,
-	  "show the recent failed requests of all gateways instead", 0, 0 },
+	  "show the recent failed requests of all gateways instead\n"
+	  "Slow requests are included. The option takes one TARGET, and --tail counts the "
+	  "requests of all gateways together. The gateways keep them in memory; see routed(8).",
+	  0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = {

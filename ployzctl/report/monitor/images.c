@@ -11,8 +11,10 @@ struct prune_options {
 };
 static const struct config_row prune_rows[] = {
 	{ "keep", CONFIG_INT, offsetof(struct prune_options, keep), "3", "N",
-	  "keep the images of each namespace's last N revisions, including the current one", 1,
-	  1000 },
+	  "keep the images of each namespace's last N revisions, including the current one\n"
+	  "Revisions that only move or scale do not count. A rollback to a revision whose image "
+	  "was deleted is refused if no registry has that image.",
+	  1, 1000 },
 	OPTION_DRY_RUN("only list the images that would be deleted"),
 	OPTION_YES(""),
 	OPTION_WAIT,

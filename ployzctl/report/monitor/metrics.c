@@ -11,7 +11,12 @@ struct metrics_options {
 };
 static const struct config_row metrics_rows[] = {
 	{ "listen", CONFIG_STRING, offsetof(struct metrics_options, listen), NULL, "ADDRESS",
-	  "serve /metrics over HTTP at this address, such as 127.0.0.1:9742", 0, 0 },
+	  "serve /metrics over HTTP at this address, such as 127.0.0.1:9742\n"
+	  "There is no TLS and no authentication. A scrape gets status 503 if the cluster cannot "
+	  "be reached. On a loopback address, a request for another host than localhost or a "
+	  "loopback address gets 403, which prevents DNS rebinding. On other addresses every host "
+	  "is served, so restrict such a port with a firewall.",
+	  0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_metrics = { metrics_rows, sizeof(struct metrics_options), NULL };
