@@ -15,51 +15,97 @@
 static const struct config_row rows[] = {
 	DAEMON_ROWS(struct agentd_config, daemon, "agentd"),
 	{ "engine", CONFIG_STRING, offsetof(struct agentd_config, engine), ENGINE_DEFAULT, "URL",
-	  "the container engine's socket", 0, 0 },
+	  "the container engine's socket\n"
+	  "The URL has the form `unix:///PATH`.",
+	  0, 0 },
 	{ "network", CONFIG_STRING, offsetof(struct agentd_config, network), "ployz", "NAME",
 	  "name of the containers' network in the engine", 0, 0 },
 	{ "bridge", CONFIG_STRING, offsetof(struct agentd_config, bridge), "ployz0", "LINK",
-	  "name of the bridge for the containers' network", 0, 0 },
+	  "name of the bridge for the containers' network\n"
+	  "It has at most 15 characters. The packet filter needs a name that begins with a "
+	  "letter.",
+	  0, 0 },
 	{ "publish-address", CONFIG_STRING, offsetof(struct agentd_config, publish_address),
-	  "127.0.0.1", "ADDRESS", "default address for published ports", 0, 0 },
+	  "127.0.0.1", "ADDRESS",
+	  "default address for published ports\n"
+	  "It is an IP address, and applies to the ports that specify none.",
+	  0, 0 },
 	{ "isolation", CONFIG_STRING, offsetof(struct agentd_config, isolation), FILTER_CLOSED,
-	  "POLICY", "isolation between namespaces: closed, open or off", 0, 0 },
+	  "POLICY",
+	  "isolation between namespaces: closed, open or off\n"
+	  "With `closed`, a container may connect to a service of another namespace only if "
+	  "that service's `reachable_from` permits it. With `open`, it may also connect to a "
+	  "service without that key. With `off`, no packets are refused.",
+	  0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct agentd_config, wireguard), "none", "KIND",
 	  "type of the mesh device that meshd uses, or none if there is no mesh", 0, 0 },
 	{ "wireguard-device", CONFIG_STRING, offsetof(struct agentd_config, wireguard_device),
 	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
-	  "ADDRESS:PORT", "gateway HTTP address that containers may connect to", 0, 0 },
+	  "ADDRESS:PORT",
+	  "gateway HTTP address that containers may connect to\n"
+	  "It may be given several times.",
+	  0, 0 },
 	{ "gateway-https", CONFIG_STRV, offsetof(struct agentd_config, gateway_https), NULL,
 	  "ADDRESS:PORT", "the same for HTTPS, while a route has TLS", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct agentd_config, gateway_address), "*",
-	  "ADDRESS", "address of the tcp routes that containers may connect to", 0, 0 },
+	  "ADDRESS",
+	  "address of the tcp routes that containers may connect to\n"
+	  "With a loopback address, containers cannot connect to these routes.",
+	  0, 0 },
 	{ "mtu", CONFIG_INT, offsetof(struct agentd_config, mtu), NULL, "BYTES",
 	  "has no effect: the network follows the MTU of the mesh device", 1280, MESH_MTU_DEFAULT },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
-	  "PORT[/udp]", "additional port on this machine that containers may connect to", 0, 0 },
+	  "PORT[/udp]",
+	  "additional port on this machine that containers may connect to\n"
+	  "An example is the port of a database on the host. It may be given several times.",
+	  0, 0 },
 	{ "restricted-port", CONFIG_STRV, offsetof(struct agentd_config, restricted_port), NULL,
-	  "PORT[/udp]", "port that the firewall closes to strangers on purpose", 0, 0 },
+	  "PORT[/udp]",
+	  "port that the firewall closes to strangers on purpose\n"
+	  "The test of the firewall skips this port of the gateway or the mesh. It may be "
+	  "given several times.",
+	  0, 0 },
 	{ "wireguard-port", CONFIG_INT, offsetof(struct agentd_config, wireguard_port), "51820",
 	  "PORT", "UDP port of the mesh, for the test of the firewall", 1, UINT16_MAX },
 	{ "temporary-filter", CONFIG_BOOL, offsetof(struct agentd_config, temporary_filter), NULL,
-	  NULL, "remove the packet filter when agentd exits", 0, 0 },
+	  NULL,
+	  "remove the packet filter when agentd exits\n"
+	  "If the store does not answer at the next start, the saved filter is loaded.",
+	  0, 0 },
 	{ "restore-filter", CONFIG_BOOL, offsetof(struct agentd_config, restore_filter), NULL, NULL,
-	  "load the last saved packet filter, and exit", 0, 0 },
+	  "load the last saved packet filter, and exit\n"
+	  "`ployz-filter.service` does so before the container engine starts.",
+	  0, 0 },
 	{ "secrets", CONFIG_STRING, offsetof(struct agentd_config, secrets), "/run/ployz/agentd",
-	  "DIR", "directory for decrypted secrets, on a tmpfs", 0, 0 },
+	  "DIR",
+	  "directory for decrypted secrets, on a tmpfs\n"
+	  "An instance with secrets in files fails if the directory is not on a tmpfs, or if "
+	  "other users can read it.",
+	  0, 0 },
 	{ "volume-socket", CONFIG_STRING, offsetof(struct agentd_config, volume_socket),
 	  VOLUME_SOCKET_DEFAULT, "PATH", "socket of ployz-volume, which copies volumes", 0, 0 },
 	{ "btrfs-pool", CONFIG_STRING, offsetof(struct agentd_config, btrfs_pool), NULL, "DIR",
-	  "directory on a btrfs for the volumes with that driver", 0, 0 },
+	  "directory on a btrfs for the volumes with that driver\n"
+	  "It is the absolute path of an existing directory. Do not change it while it has "
+	  "volumes. Their containers cannot start while it is not mounted.",
+	  0, 0 },
 	{ "audit-interval", CONFIG_DURATION, offsetof(struct agentd_config, audit_interval), "20h",
-	  "DURATION", "time between the audits of a standby whose changed blocks are tracked", 0,
-	  0 },
+	  "DURATION",
+	  "time between the audits of a standby whose changed blocks are tracked\n"
+	  "An audit begins at the end of the first refresh after this time.",
+	  0, 0 },
 	{ "image-budget", CONFIG_STRING, offsetof(struct agentd_config, image_budget), "10%",
-	  "AMOUNT", "disk space for old images: a percentage, a size, or off to delete none", 0,
-	  0 },
+	  "AMOUNT",
+	  "disk space for old images: a percentage, a size, or off to delete none\n"
+	  "A percentage refers to the disk that holds the images. A size needs a unit, as in "
+	  "`5G`. No image is deleted while placerd(8) does not answer.",
+	  0, 0 },
 	{ "history-budget", CONFIG_STRING, offsetof(struct agentd_config, history_budget), "10%",
-	  "AMOUNT", "disk space for the earlier states of standbys: a percentage, a size, or off",
+	  "AMOUNT",
+	  "disk space for the earlier states of standbys: a percentage, a size, or off\n"
+	  "All standbys on this machine share it. A percentage refers to the disk of the state "
+	  "directory. A size needs a unit. See ployzctl-volume(1).",
 	  0, 0 },
 	CONFIG_END,
 };

@@ -137,7 +137,8 @@ static bool add_gzip(struct intake *intake, const void *data, size_t size)
 	return store(intake, data, size);
 }
 
-/* zstd leaves the last byte of a frame unread until it has given all output. */
+/* Such layers are decompressed, because Docker before version 23 cannot load them. zstd leaves the
+ * last byte of a frame unread until it has given all output. */
 static bool add_zstd(struct intake *intake, const void *data, size_t size)
 {
 	char buffer[1 << 16];
