@@ -49,6 +49,31 @@ struct key {
 #define BY_NAME "name each device, as in `devices: [/dev/NAME]`, or write `gpus: all`"
 #define DEPLOYS "a deploy commits all services at once, or none"
 
+#define AS_FILES "become the manifest's `files`, by default with mode 0444"
+#define OWN_KEYS "sets keys of ployz-manifest(5)"
+#define LOCAL_ONLY                                                                       \
+	"refused, except the driver `local`\n"                                           \
+	"Its option `o: bind` is an absolute path, and `type: tmpfs` is a tmpfs of one " \
+	"container."
+#define RESOLVES                                                                          \
+	"as in Compose; the names resolve in the namespace\n"                             \
+	"So do the service's original name, each container's host name, `shop-db-1` and " \
+	"`db.shop_default`."
+#define AS_CPU_LIMIT "become the manifest's `resources/cpu_limit`"
+#define AS_ENV "become the manifest's `env`; variables are stored as secrets"
+#define AS_CDI                                                           \
+	"becomes CDI names in `devices`, such as `nvidia.com/gpu=all`\n" \
+	"A `count` of 2 means the GPUs 0 and 1."
+#define AS_LABELS                                                                               \
+	"become the manifest's `labels`; one with a variable's value is left out, with a "      \
+	"warning\n"                                                                             \
+	"Labels for Traefik or caddy-docker-proxy, and the variable `VIRTUAL_HOST`, become "    \
+	"routes with hosts, paths, certificates, allowed networks, and Traefik's `sticky` and " \
+	"`compress`. The proxy is left out, with a warning if the project builds it. Other "    \
+	"rules are refused until `x-ployz` has `routes`. A DNS challenge or a wildcard gets a " \
+	"warning."
+#define RESERVED "reserved if there is also a limit; otherwise no effect, with a warning"
+
 static const struct key build_keys[] = {
 	READ("additional_contexts", PAIRS),
 	READ("args", PAIRS),
@@ -93,21 +118,21 @@ static const struct key request_keys[] = {
 	END,
 };
 static const struct key reservation_keys[] = {
-	READ("cpus", TEXT),
-	READ("memory", TEXT),
-	INNER("devices", OBJECTS, request_keys),
+	READ("cpus", TEXT, RESERVED),
+	READ("memory", TEXT, RESERVED),
+	INNER("devices", OBJECTS, request_keys, AS_CDI),
 	REFUSE("generic_resources", BY_NAME),
 	END,
 };
 static const struct key restart_keys[] = {
-	READ("condition", TEXT),
+	READ("condition", TEXT, "becomes the manifest's `restart`"),
 	IDLE("delay", ENGINE),
 	IDLE("max_attempts", "restarts are not limited"),
 	IDLE("window", ENGINE),
 	END,
 };
 static const struct key update_keys[] = {
-	READ("order", TEXT),
+	READ("order", TEXT, "becomes the manifest's `update`"),
 	IDLE("delay", DEPLOYS),
 	IDLE("failure_action", DEPLOYS),
 	IDLE("monitor", DEPLOYS),
@@ -116,7 +141,8 @@ static const struct key update_keys[] = {
 	END,
 };
 static const struct key placement_keys[] = {
-	READ("constraints", TEXTS),
+	READ("constraints", TEXTS,
+	     "only `node.hostname ==` and `node.labels.KEY ==` select machines"),
 	IDLE("preferences", "replicas are spread over zones and machines"),
 	LOST("max_replicas_per_node", "replicas are spread, but may share a machine"),
 	END,
@@ -128,8 +154,8 @@ static const struct key resource_keys[] = {
 };
 static const struct key deploy_keys[] = {
 	IDLE("endpoint_mode", "a name resolves to the ready instances"),
-	READ("labels", PAIRS),
-	READ("mode", TEXT),
+	READ("labels", PAIRS, "used only for a proxy's routes"),
+	READ("mode", TEXT, "`global` sets `replicas`, and a job mode sets `once`"),
 	INNER("placement", OBJECT, placement_keys),
 	COPY("replicas", TEXT, "replicas"),
 	INNER("resources", OBJECT, resource_keys),
@@ -186,9 +212,11 @@ static const struct key grant_keys[] = {
 	READ("target", TEXT), READ("uid", TEXT),  END,
 };
 static const struct key dependency_keys[] = {
-	READ("condition", TEXT),
+	READ("condition", TEXT,
+	     "`service_started` waits for readiness too, for at most 30 seconds"),
 	READ("required", FLAG),
-	READ("restart", FLAG),
+	READ("restart", FLAG,
+	     "`true` always replaces the dependent with its dependency, and `false` does not"),
 	END,
 };
 static const struct key env_file_keys[] = {
@@ -197,7 +225,11 @@ static const struct key env_file_keys[] = {
 	READ("required", FLAG),
 	END,
 };
-static const struct key logging_keys[] = { READ("driver", TEXT), READ("options", PAIRS), END };
+static const struct key logging_keys[] = {
+	READ("driver", TEXT, "any but `json-file` and `local` has no effect, with a warning"),
+	READ("options", PAIRS, "only `max-size` and `max-file` count; they set `resources/log`"),
+	END
+};
 static const struct key attachment_keys[] = {
 	READ("aliases", TEXTS),
 	IDLE("driver_opts", ONE_NETWORK),
@@ -217,88 +249,112 @@ static const struct key service_keys[] = {
 	IDLE("annotations", "they are not passed to the runtime"),
 	IDLE("attach", "a deploy shows no logs"),
 	REFUSE("blkio_config", NO_SETTING),
-	INNER("build", OBJECT, build_keys),
+	INNER("build", OBJECT, build_keys,
+	      "builds the image `localhost/ployz/NS/SERVICE:ID`\n"
+	      "With `args` or `target`, the name ends in `SERVICE--argsHASH_HASH:ID`. In your "
+	      "engine, the image also gets the name in `image`."),
 	COPY("cap_add", TEXTS, "cap_add"),
 	COPY("cap_drop", TEXTS, "cap_drop"),
 	REFUSE("cgroup", OWN_SPACES),
 	REFUSE("cgroup_parent", NO_SETTING),
 	COPY("command", TEXTS, "command"),
-	INNER("configs", OBJECTS, grant_keys),
-	READ("container_name", TEXT),
+	INNER("configs", OBJECTS, grant_keys, AS_FILES),
+	READ("container_name", TEXT, RESOLVES),
 	IDLE("cpu_count", "it is for Windows"),
 	IDLE("cpu_percent", "it is for Windows"),
-	READ("cpu_period", TEXT),
-	READ("cpu_quota", TEXT),
+	READ("cpu_period", TEXT, AS_CPU_LIMIT),
+	READ("cpu_quota", TEXT, AS_CPU_LIMIT),
 	REFUSE("cpu_rt_period", ONLY_CPUS),
 	REFUSE("cpu_rt_runtime", ONLY_CPUS),
 	LOST("cpu_shares", ENGINE),
 	COPY("cpus", TEXT, "resources/cpu_limit"),
 	REFUSE("cpuset", ONLY_CPUS),
 	REFUSE("credential_spec", NO_SETTING),
-	INNER("depends_on", NAMED, dependency_keys),
+	INNER("depends_on", NAMED, dependency_keys,
+	      "becomes `depends_on`, `depends_on_start`, `once`, `replace_with` and "
+	      "`follow_addresses`"),
 	INNER("deploy", OBJECT, deploy_keys),
 	IDLE("develop", "it is for `docker compose watch`"),
 	REFUSE("device_cgroup_rules", BY_NAME),
-	READ("devices", LIST),
+	READ("devices", LIST, "as in Compose, if the policy allows it"),
 	LOST("dns", RESOLVER),
 	LOST("dns_opt", RESOLVER),
 	LOST("dns_search", RESOLVER),
-	READ("domainname", TEXT),
+	READ("domainname", TEXT, RESOLVES),
 	COPY("entrypoint", TEXTS, "entrypoint"),
-	INNER("env_file", OBJECTS, env_file_keys),
-	READ("environment", PAIRS),
-	READ("expose", ANY),
+	INNER("env_file", OBJECTS, env_file_keys, AS_ENV),
+	READ("environment", PAIRS, AS_ENV),
+	READ("expose", ANY,
+	     "becomes the manifest's `check_ports`; services reach each other on every port"),
 	READ("extends", ANY),
 	REFUSE("external_links", "remove it, and use the name SERVICE.NAMESPACE.ployz.internal"),
 	COPY("extra_hosts", TEXTS, "extra_hosts"),
-	INNER("gpus", OBJECTS, request_keys),
+	INNER("gpus", OBJECTS, request_keys, AS_CDI),
 	COPY("group_add", TEXTS, "group_add"),
-	INNER("healthcheck", OBJECT, health_keys),
-	READ("hostname", TEXT),
+	INNER("healthcheck", OBJECT, health_keys, "becomes the manifest's `ready`"),
+	READ("hostname", TEXT, RESOLVES),
 	READ("image", TEXT),
 	COPY("init", FLAG, "init"),
 	REFUSE("ipc", "each container has its own; remove it, and set `shm_size` if needed"),
 	IDLE("isolation", "it is for Windows"),
-	INNER("label_file", OBJECTS, env_file_keys),
-	READ("labels", PAIRS),
-	READ("links", TEXTS),
+	INNER("label_file", OBJECTS, env_file_keys, AS_LABELS),
+	READ("labels", PAIRS, AS_LABELS),
+	READ("links", TEXTS, RESOLVES),
 	INNER("logging", OBJECT, logging_keys),
 	LOST("mac_address", ADDRESSES),
 	COPY("mem_limit", TEXT, "resources/memory_limit"),
-	READ("mem_reservation", TEXT),
+	READ("mem_reservation", TEXT, RESERVED),
 	LOST("mem_swappiness", ENGINE),
 	LOST("memswap_limit", "only `mem_limit` limits the memory"),
 	REFUSE("models", "run the model as a service"),
-	READ("network_mode", TEXT),
-	INNER("networks", NAMED, attachment_keys),
+	READ("network_mode", TEXT,
+	     "refused, except `bridge`, `default`, `none` and `host`, which needs a policy"),
+	INNER("networks", NAMED, attachment_keys, "all services share one network"),
 	REFUSE("oom_kill_disable", "a machine without memory kills containers first; remove it"),
 	LOST("oom_score_adj", "a machine without memory kills containers first"),
 	REFUSE("pid", OWN_SPACES),
 	COPY("pids_limit", TEXT, "resources/pids"),
-	READ("platform", TEXT),
-	INNER("ports", OBJECTS, port_keys),
+	READ("platform", TEXT, "applies only to a build"),
+	INNER("ports", OBJECTS, port_keys,
+	      "`3000:3000` becomes a tcp route, which every machine serves\n"
+	      "The service sees the gateway's address. Port 80 becomes the default route, which "
+	      "waits an hour for an answer. Port 443 becomes the default route for TLS, which is "
+	      "passed through. A cluster has one of each, and `mode: host` does not change them.\n"
+	      "A port is published only on the service's machine if it has an address, UDP, "
+	      "`mode: host` or the target 22, or belongs to a mail server. IPv6 then needs an "
+	      "entry such as `[::]:993:993`, whose visitors get a private address. A well-known "
+	      "port of a database is published on loopback, with a warning; `0.0.0.0:5432:5432` "
+	      "opens it.\n"
+	      "Port 53 needs the machine's own address, as in `192.0.2.1:53:53/udp`, because the "
+	      "resolver has that port on the containers' bridge. A port without a published "
+	      "number is not published, with a warning."),
 	REFUSE("post_start", "run the command from `entrypoint`, or as a service that runs once"),
 	REFUSE("pre_start", "write `" COMPOSE_OWN ": {pre_deploy: {command: [...]}}`"),
 	REFUSE("pre_stop", "let the process do this when it gets `stop_signal`"),
 	COPY("privileged", FLAG, "privileged"),
 	READ("profiles", TEXTS),
 	REFUSE("provider", "a service needs `image` or `build`"),
-	READ("pull_policy", TEXT),
+	READ("pull_policy", TEXT,
+	     "becomes the manifest's `pull`; a period such as `daily` means every deploy"),
 	IDLE("pull_refresh_after", "images are pulled only by a deploy"),
 	COPY("read_only", FLAG, "read_only"),
-	READ("restart", TEXT),
+	READ("restart", TEXT,
+	     "as in Compose, but the number in `on-failure:N` has no effect\n"
+	     "Without the key, a service is restarted after a crash or a reboot."),
 	REFUSE("runtime", "remove the key; for a GPU write `gpus: all`, or else make it the "
 			  "engine's default runtime"),
 	COPY("scale", TEXT, "replicas"),
-	INNER("secrets", OBJECTS, grant_keys),
-	READ("security_opt", TEXTS),
+	INNER("secrets", OBJECTS, grant_keys, AS_FILES),
+	READ("security_opt", TEXTS,
+	     "a profile is refused, and `unconfined` has no effect, with a warning\n"
+	     "`no-new-privileges` is the default."),
 	COPY("shm_size", TEXT, "resources/shm_size"),
 	IDLE("stdin_open", "a service has no input"),
 	COPY("stop_grace_period", TEXT, "stop_grace"),
 	COPY("stop_signal", TEXT, "stop_signal"),
 	REFUSE("storage_opt", NO_SETTING),
 	COPY("sysctls", PAIRS, "sysctls"),
-	READ("tmpfs", TEXTS),
+	READ("tmpfs", TEXTS, "every tmpfs has 1 GiB by default"),
 	COPY("tty", FLAG, "tty"),
 	COPY("ulimits", OBJECT, "resources/ulimits"),
 	REFUSE("umask", "call `umask` in the command or the entry point"),
@@ -306,36 +362,54 @@ static const struct key service_keys[] = {
 	COPY("user", TEXT, "user"),
 	REFUSE("userns_mode", NO_SETTING),
 	REFUSE("uts", OWN_SPACES),
-	INNER("volumes", OBJECTS, mount_keys),
+	INNER("volumes", OBJECTS, mount_keys,
+	      "a named volume is on one machine, and is `colocated` if several services write to "
+	      "it\n"
+	      "An absolute path needs a policy, is on the service's machine, and never moves. "
+	      "/etc/localtime and /etc/timezone are not mounted; set `TZ`. An unknown option, "
+	      "such as `roz`, is ignored with a warning.\n"
+	      "A relative path of a file, or of a directory with files, becomes read-only `files` "
+	      "of up to 192 KiB, without `.git`. A change replaces the instances. Keys and env "
+	      "files become secrets. So does a file that others may not read, which keeps its "
+	      "owner. An unchanged file keeps its committed owner and mode.\n"
+	      "A relative path of an empty or absent directory becomes the volume `dir-PATH`. "
+	      "Once the cluster has that volume, the directory is not read; exchange files with "
+	      "`ployzctl cp`. A relative path that is larger, or writable with binary files or "
+	      "only subdirectories, is refused with the command that imports it."),
 	READ("volumes_from", TEXTS),
 	COPY("working_dir", TEXT, "working_dir"),
-	READ("x-caddy", ANY),
+	READ("x-caddy", ANY, "refused: write `routes` in `x-ployz`"),
 	COPY("x-machines", ANY, "placement/machines"),
-	READ("x-ployz", OBJECT),
-	READ("x-ports", TEXTS),
+	READ("x-ployz", OBJECT, OWN_KEYS),
+	READ("x-ports", TEXTS,
+	     "Uncloud's ports\n"
+	     "`HOST:PORT[/http|/https]` becomes an http route. Other entries are read like "
+	     "`ports`, where `@host` means `mode: host`."),
 	REFUSE("x-pre_deploy", "write `" COMPOSE_OWN ": {pre_deploy: {command: [...]}}`"),
 	END,
 };
 
 static const struct key volume_keys[] = {
-	READ("driver", TEXT),
-	READ("driver_opts", PAIRS),
-	READ("external", ANY),
+	READ("driver", TEXT, LOCAL_ONLY),
+	READ("driver_opts", PAIRS, LOCAL_ONLY),
+	READ("external", ANY, "the volume must be adopted first"),
 	IDLE("labels", "Ployz sets the labels of its volumes"),
-	READ("name", TEXT),
-	READ("x-ployz", OBJECT),
+	READ("name", TEXT, "a change is refused"),
+	READ("x-ployz", OBJECT, OWN_KEYS),
 	END,
 };
-static const struct key own_network_keys[] = { READ("internal", FLAG), END };
+static const struct key own_network_keys[] = {
+	READ("internal", FLAG, "`false` opens an internal network"), END
+};
 static const struct key network_keys[] = {
 	IDLE("attachable", ONE_NETWORK),
-	READ("driver", TEXT),
+	READ("driver", TEXT, "refused, except `bridge` and `overlay`"),
 	IDLE("driver_opts", ONE_NETWORK),
 	IDLE("enable_ipv4", ONE_NETWORK),
 	LOST("enable_ipv6", "containers have only IPv4"),
 	LOST("external", "other projects connect only through routes, or with `reachable_from`"),
-	READ("internal", FLAG),
-	INNER("x-ployz", OBJECT, own_network_keys),
+	READ("internal", FLAG, "a service with only such networks cannot connect to the outside"),
+	INNER("x-ployz", OBJECT, own_network_keys, "see below"),
 	LOST("ipam", ADDRESSES),
 	IDLE("labels", ONE_NETWORK),
 	IDLE("name", ONE_NETWORK),
@@ -346,8 +420,11 @@ static const struct key content_keys[] = {
 	REFUSE("driver", "write `file` or `environment`"),
 	REFUSE("driver_opts", "write `file` or `environment`"),
 	READ("environment", TEXT),
-	READ("external", ANY),
-	READ("file", TEXT),
+	READ("external", ANY, "the value comes from `ployzctl secret set`"),
+	READ("file", TEXT,
+	     "stored byte for byte\n"
+	     "A secret's file of one line with a byte order mark or a carriage return is stored "
+	     "as UTF-8, without these and its line end."),
 	IDLE("labels", "files have none"),
 	READ("name", TEXT),
 	REFUSE("template_driver", "write the content with ${VARIABLES}"),
@@ -360,20 +437,24 @@ static const struct key include_keys[] = {
 	END,
 };
 static const struct key project_keys[] = {
-	READ("$schema", TEXT),
-	INNER("configs", NAMED, content_keys),
+	READ("$schema", TEXT, "no effect"),
+	INNER("configs", NAMED, content_keys, AS_FILES),
 	INNER("include", OBJECTS, include_keys),
 	REFUSE("jobs", "move a scheduled job to `services`, with `" COMPOSE_OWN
 		       ": {schedule: CRON}` in place of its `triggers`; start any other like "
 		       "`ployzctl run shop/web -- COMMAND`"),
 	REFUSE("models", "run the model as a service"),
-	READ("name", TEXT),
-	INNER("networks", NAMED, network_keys),
-	INNER("secrets", NAMED, content_keys),
-	INNER("services", NAMED, service_keys),
+	READ("name", TEXT, "the namespace"),
+	INNER("networks", NAMED, network_keys,
+	      "become one network without multicast, with a warning if there were several\n"
+	      "A warning also names each use of a fixed address."),
+	INNER("secrets", NAMED, content_keys, AS_FILES),
+	INNER("services", NAMED, service_keys,
+	      "as in Compose\n"
+	      "In names, `_` and `.` become `-`, and capitals become lower case."),
 	IDLE("version", "it is obsolete"),
 	INNER("volumes", NAMED, volume_keys),
-	READ("x-ployz", OBJECT),
+	READ("x-ployz", OBJECT, OWN_KEYS),
 	END,
 };
 
