@@ -260,13 +260,28 @@ static bool make_copy(struct ployzctl *ctl, char *ns, const struct plan_image *s
 	return false;
 }
 
+/* The store drops requests while it reloads, as it does just after the removal of a machine. */
+static int survey_take_patiently(struct survey *survey)
+{
+	const struct workload *workload = survey->workload;
+	const int r = survey_take(survey);
+
+	for (size_t i = 0; r == 0 && i < survey->plans.count; i++)
+		if (survey->plans.items[i].failure.code == FAILURE_NO_QUORUM) {
+			survey_clear(survey);
+			*survey = (struct survey){ .workload = workload };
+			return survey_take(survey);
+		}
+	return r;
+}
+
 int spares_make(const struct workload *workload, char ***copied)
 {
 	_cleanup_(survey_clear) struct survey survey = { .workload = workload };
 	_cleanup_(problem_list_clear) struct problem_list failures = { NULL, 0 };
 	int code = EXIT_DONE;
 
-	if (survey_take(&survey) < 0)
+	if (survey_take_patiently(&survey) < 0)
 		return await_report(workload->ctl, NULL);
 	note_failures(&survey, &failures);
 	for (size_t i = 0; i < failures.n_problems; i++)
