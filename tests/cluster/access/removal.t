@@ -179,7 +179,8 @@ should ctl deploy -f "$work/shop.yaml"
 should ctl offsite set "$work/one" --recovery-file "$work/one.recovery" --keep last=2
 set_secret shop/pw second
 is_healthy
-prints 'in use: shop/pw, system/ployz-offsite$'
+prints 'could decrypt shop/pw$'
+prints 'could decrypt system/ployz-offsite$'
 should ctl deploy -f "$work/shop.yaml"
 should ctl offsite set "$work/two" --recovery-file "$work/two.recovery"
 should ctl schedule run offsite
@@ -199,7 +200,8 @@ case_result 'a repository that is created again has none of the earlier backups'
 
 should ctl rollback shop --accept-variables
 is_healthy
-prints 'in use: shop/pw$'
+prints 'could decrypt shop/pw$'
+lacks 'could decrypt system/'
 fails 'still a member' ctl machine rm m3 --wiped
 should ctl machine rm m4 --wiped
 is_healthy

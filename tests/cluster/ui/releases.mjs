@@ -45,7 +45,8 @@ async function checkFailedRelease() {
 		await show(page, overview);
 		await says(`${overview} marks the namespace`, `tr[data-key="shop"] ${mark}`, /^last deploy failed$/);
 	}
-	is([await text('.overall'), (await run('ployzctl', ['doctor'])).code], ['No problems', 0], 'it is no problem of doctor');
+	// The page may still show what it found during the restart.
+	await agrees('it is no problem of doctor', async () => [[await text('.overall'), (await run('ployzctl', ['doctor'])).code], ['No problems', 0]]);
 	is((await json('describe'))[0].failures.map(failure => [failure.deploy, failure.superseded]), [[deploy, undefined]], 'describe names it too');
 	await page.locator(mark).click();
 	await agrees('the deploy has its whole output', async () => [await messages(), numbered(14, 'cause')]);
