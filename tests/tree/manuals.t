@@ -1,9 +1,8 @@
 #!/bin/sh
-# test: gate, 51 s
-# Compares the manual pages with the programs, in both directions: options with their arguments and defaults, verbs,
-# keys of the configuration, exit codes, environment variables, failures and the wire. Every message that a page
-# explains must exist in the sources, and every command, link and file that a guide names must exist. mandoc has no
-# warning about any page.
+# test: gate, 30 s
+# The generated parts of the manual pages are current and complete. The hand-written lists agree with the programs, in both
+# directions: exit codes, environment variables and failures. Every message that a page explains must exist in the sources,
+# and every command, link and file that a guide names must exist. mandoc has no warning about any page.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
@@ -25,97 +24,60 @@ same() {
 	is "$(diff "$work/page" "$work/program" | sed -n 's/^</page:   /p; s/^>/program:/p')" '' "$3"
 }
 
-# From a --help: `--key ARGUMENT` and its default after a tab.
-help_options() {
-	sed -n 's/^  \(--[a-z0-9-]*\( [^ ][^ ]*\)\{0,1\}\)  *\(.*\)$/\1'"$tab"'\3/p' | sed 's/'"$tab"'.*(default \(.*\))$/'"$tab"'\1/; t
-		s/'"$tab"'.*/'"$tab"'/'
-}
+# --- the generated parts
 
-# page_options PAGE ITEM [SECTION]: from a list of options, `--key ARGUMENT` and its text, without a short form before it.
-page_options() {
-	items "$1" "${3:-DESCRIPTION}" | awk -F "$tab" -v OFS="$tab" -v in_="$2" '$2 == in_ && $3 ~ /^--*[a-zA-Z]/ {
-		sub(/^-[a-zA-Z], /, "", $3); gsub(/ \| /, "|", $3); print $3, $4}'
-}
-
-# --- the daemons and `ployzctl dev`: every option, its argument, its default
-
-options_agree() {
-	agree_page=$1 agree_help=$2 agree_section=${3-}
-	same "$(page_options "$agree_page" '' "$agree_section" | cut -f 1)" "$(printf '%s\n' "$agree_help" | cut -f 1)" \
-		"$agree_page and --help have the same options"
-	printf '%s\n' "$agree_help" | while IFS=$tab read -r option default; do
-		[ -z "$default" ] || page_options "$agree_page" '' "$agree_section" | grep -F -- "$option$tab" |
-			grep -qF -- "$default" ||
-			echo "$option: the page does not say $default"
-	done >"$work/defaults"
-	is "$(cat "$work/defaults")" '' "$agree_page has the defaults"
-}
-for program in $daemons; do
-	run "$program" --help
-	exits 0 "$program --help"
-	printf '%s\n' "$out" | help_options | sed "/^--state /s,/$program\$,/NAME," >"$work/$program.options"
+for page in man/*.[1-9]; do
+	man/generate "$page" >"$work/generated" || bail "cannot generate $page"
+	ok "$page is current" cmp "$work/generated" "$page" || diag 'run `make manuals`'
 done
-options_agree ployz-volume.8 "$(ployz-volume --help | help_options)"
-# ployz(8) has the options that all daemons have with the same default, and the page of a daemon has only its others.
-sort "$work"/*.options | uniq -c | sed -n 's/^ *8 //p' >"$work/common"
-options_agree ployz.8 "$(cat "$work/common")" OPTIONS
+
+parts() { # parts KIND: prints the arguments of each part of that kind.
+	sed -n "s/^\.\\\\\" BEGIN GENERATED: $1 //p" man/*.[1-9] | sort
+}
+
+has_options() { # has_options COMMAND…
+	"$@" --help | grep -q '^  --'
+}
+
+verbs=$({ ployzctl help | sed -n 's/^  \([a-z][a-z-]\{1,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p' && echo schema; } | sort)
+is "$(parts verb)" "$verbs" 'each verb is on one page'
+# shellcheck disable=SC2086 # one word or two
+is "$(parts 'options ployzctl')" "$(echo "$verbs" | while read -r verb; do ! has_options ployzctl $verb || echo "$verb"; done)" \
+	'and so are its options'
 for program in $daemons; do
-	own=$(grep -vxFf "$work/common" "$work/$program.options")
-	if [ -n "$own" ]; then
-		options_agree "$program.8" "$own"
-	else
-		is "$(page_options "$program.8" '')" '' "$program.8 lists no option, because it has only the common ones"
-	fi
-done
-options_agree ployzctl-dev.1 "$(ployzctl dev --help | help_options | sed "s/^\(--leaf-port\|--store-port\) PORT$tab.*/\1 PORT$tab/")"
-
-# --- the configuration that the daemons share: key, argument, and the daemons that read it
-
-flags='--prepare\|--init\|--join\|--restore-filter\|--needs-userspace\|--mesh\|--no-device'
-flags="$flags\|--run-userspace\|--choose\|--logins\|--hardware"
-for program in $daemons; do
-	grep -vxFf "$work/common" "$work/$program.options" | cut -f 1 | grep -v "^\($flags\)" | sed "s/^--//; s/\$/$tab$program/"
-done >"$work/keys"
-readers=$(awk -F "$tab" '{who[$1] = who[$1] (n[$1]++ ? ", " : "") $2}
-	END {for (k in n) print k " (" who[k] ")"}' "$work/keys")
-same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$readers" 'ployz(8) has every key, and the daemons that read it'
-
-# --- ployzctl's verbs: the arguments of each, its own options and no others
-
+	"$program" --help | grep -o '^  --[a-z0-9-]*' | tr -d ' '
+done | sort -u >"$work/options"
+is "$(for program in ployz $daemons; do items "$program.8" '[A-Z]*'; done | cut -f 3 | cut -d ' ' -f 1 | sort -u | comm -13 - "$work/options")" '' \
+	'the pages of the daemons have every option'
+ployzctl schema --reference >"$work/reference" || bail 'cannot list the keys'
+is "$(parts manifest-keys)" "$(jq -r 'select(.table == "manifest key").group' "$work/reference" | sort -u)" \
+	'ployz-manifest(5) has each object once'
+is "$(jq -r 'select(.text == "").name' "$work/reference")" '' 'every key has a text'
 groups=$(cd man && printf '%s\n' ployzctl-*.1 | grep -vx ployzctl-dev.1)
-for page in ployzctl.1 $groups; do
-	cat "$work/$page.items"
-done >"$work/verb-pages.items"
-page_verbs() {
-	items "$1" DESCRIPTION |
-		awk -F "$tab" '$1 !~ /^(Index of the verbs|Features|Times|Targets)?$/ && $2 == "" && $3 ~ /^[a-z]/ {print $3}'
+
+# --- help prints the same texts
+
+like "$(ployzctl help stop_grace | xargs -d '\n')" '^manifest key stop_grace of service: duration .* Default: 10s$' 'help explains a key'
+like "$(ployzctl help disk-full)" '^problem disk-full: USER$' 'and a problem'
+like "$(ployzctl help volumes 2>&1)" 'volume ls' 'but verbs come first'
+details='^      [A-Za-z]'
+unlike "$(tests/lib/on-screen ployzctl help deploy | sed 1,3d)" "$details" "a terminal does not get the options' details"
+like "$(tests/lib/on-screen ployzctl help deploy | xargs -d '\n')" 'help --all deploy' '  but the command that prints them'
+like "$(tests/lib/on-screen ployzctl help --all deploy | sed 1,3d)" "$details" '  which does'
+
+# --- the size
+
+rendered_words() { # rendered_words SED-SCRIPT
+	for page in man/*.[1-9]; do
+		sed "$1" "$page" | mandoc -Tascii 2>/dev/null
+	done | wc -w
 }
-verbs=$(ployzctl help | sed -n 's/^  \([a-z][a-z-]\{1,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
-verbs="$verbs
-schema"
-usages=$(printf '%s\n' "$verbs" | while read -r verb; do
-	# shellcheck disable=SC2086 # one word or two
-	ployzctl $verb --help | sed -n '1s/^Usage: ployzctl //p'
-done)
-same "$(page_verbs verb-pages)" "$usages" 'the pages of ployzctl have every verb with its arguments'
-for page in $groups; do
-	same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" -v page="${page%.1} 1" '$3 == page {gsub(/, /, "\n", $4); print $4}' |
-		cut -d ' ' -f 1)" "$(page_verbs "$page" | cut -d ' ' -f 1)" "the index in ployzctl(1) has the verbs of $page"
-done
-global=$(ployzctl --help | help_options | cut -f 1)
-same "$(page_options ployzctl.1 '' | cut -f 1)" "$global" 'ployzctl(1) has the options of all verbs'
-printf '%s\n' "$usages" | while read -r usage; do
-	case $usage in
-	dev* | help*) continue ;;
-	esac
-	verb=$(echo "$usage" | sed 's/ [^a-z].*//; s/ [A-Z].*//')
-	# shellcheck disable=SC2086
-	own=$(ployzctl $verb --help | help_options | cut -f 1)
-	listed=$(page_options verb-pages "$usage" | cut -f 1)
-	[ "$(printf '%s\n' "$own" | sort)" = "$(printf '%s\n' "$listed" | sort)" ] ||
-		echo "$verb: the page lists: $(echo "$listed" | xargs); the program: $(echo "$own" | xargs)"
-done >"$work/verbs"
-is "$(cat "$work/verbs")" '' "the pages list every verb's own options, and no others"
+
+all=$(rendered_words '') by_hand=$(rendered_words '/ BEGIN GENERATED/,/ END GENERATED/ { / BEGIN GENERATED: verb /!d; s/.*/.It/; }')
+ok "the pages have $all words, of at most 90,000" test "$all" -le 90000
+ok "$by_hand are written by hand, of at most half" test $((2 * by_hand)) -le "$all"
+words=$(cat docs/*.md | wc -w)
+ok "the guides have $words words, of at most 30,000" test "$words" -le 30000
 
 # --- exit codes
 
@@ -171,15 +133,6 @@ wanted=$(printf '%s\n' "$failures" | while read -r code exit; do
 done)
 same "$(items ployz-wire.7 FAILURES | cut -f 3)" "$wanted" 'ployz-wire(7) has every failure and its exit code'
 
-# --- the kinds of problem and of warning, with their objects
-
-same "$(items ployz-wire.7 PROBLEMS | cut -f 3)" \
-	"$(sed -n 's/^PROBLEM_KIND(.*, "\(.*\)", "\(.*\)")$/\1 \2/p' lib/model/problem/problems.def | sed 's/ $//')" \
-	'ployz-wire(7) has every kind of problem'
-same "$(items ployz-wire.7 WARNINGS | cut -f 3)" \
-	"$(sed -n 's/^WARNING_KIND(.*, "\(.*\)", "\(.*\)", "\(.*\)")$/\1 \3 (\2)/p' lib/model/problem/warnings.def)" \
-	'and every kind of warning'
-
 # --- messages: each one that a page explains must be in the sources of its programs
 
 # All strings of a source; adjacent ones are joined. `<>` replaces each run of printf conversions.
@@ -209,7 +162,7 @@ guides() {
 	perl tests/tree/guides.pl "$@" 2>&1
 }
 for kind in commands links sources; do
-	is "$(guides "$kind" README.md NEWS.md docs/*.md examples/*/README.md)" '' "the $kind that the guides name exist"
+	is "$(guides "$kind" README.md NEWS.md docs/*.md examples/*/README.md leased/README.md)" '' "the $kind that the guides name exist"
 done
 cat >"$work/wrong.md" <<'END'
 # The title
@@ -230,9 +183,6 @@ lib/none.c does not exist' 'each kind of mistake in a guide is found'
 same "$(grep '^|' README.md | grep -oE '\((docs|man)/[^)#]*' | tr -d '(')" "$(ls docs/*.md man/*.[1-9])" \
 	'the tables of README.md list every guide and page'
 same "$(items ployz.8 DESCRIPTION | awk -F "$tab" '$1 == "Guides" {print "docs/" $3}')" "$(ls docs/*.md)" 'ployz(8) lists every guide'
-is "$(grep -oE '(READ|INNER|COPY|IDLE|LOST|REFUSE)\("[^"]*' ployzctl/client/compose/keys.c | cut -d '"' -f 2 | while read -r key; do
-	grep -q "^|.*\`$key\`" docs/compose.md || echo "$key"
-done)" '' 'docs/compose.md has every key'
 ok 'make install' make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr
 is "$(grep -oh '/usr/share/doc/ployz/[a-z/.-]*[a-z]' man/*.[1-9] docs/*.md | sort -u | while read -r path; do
 	[ -e "$work/root$path" ] || echo "$path"
@@ -242,39 +192,6 @@ ok 'make install-client' make -s -o "$BUILD/bin/ployzctl" install-client BUILD="
 is "$(diff -r docs "$work/client/usr/share/doc/ployz/docs" 2>&1)" '' 'the client has the guides too, with their images'
 same "$(ls "$work/client/usr/share/man/man1")" "$(printf 'ployzctl.1\n%s' "$groups")" 'and the pages of all verbs'
 
-# Prints the wire format from the page and from the programs, with one line for each subject and field.
-page_subjects() {
-	awk '/^\.Sh /{on = /SUBJECTS/} on && /^\.It Li /{print $3}' man/ployz-wire.7
-}
-
-# `SUBJECT USER…`: who sends each request.
-page_askers() {
-	awk '/^\.Sh /{on = /SUBJECTS/; asked = 0} !on {next}
-		/^\.It Li /{s = $3} /^Sent by$/{line = s; asked = 1; next}
-		asked && /^\.(Xr|Cm) /{line = line " " $2; if ($NF == ".") {print line; asked = 0}}' man/ployz-wire.7
-}
-
-page_fields() {
-	awk '/^\.Sh /{on = /OBJECTS/} on && /^\.Ss /{s = $2} on && /^\.It Cm /{k = $3; getline; print s, k, $0}' man/ployz-wire.7
-}
-
-schema_fields() {
-	awk -F '  +' 'NF == 1 {s = $1} NF == 4 && $1 != "FIELD" {
-		print s, $1, $2 ($3 == "yes" ? ", required" : "") ($4 == "-" ? "" : "; " $4)}'
-}
-
-run ployzctl schema
-exits 0 'ployzctl schema'
-is "$(page_subjects | sort)" "$(printf '%s\n' "$out" | sed 1d | cut -d ' ' -f 1 | sort)" 'ployz-wire(7) has every subject'
-run ployzctl --json schema
-is "$(page_askers | sort)" "$(printf '%s\n' "$out" | perl -MJSON::PP -ne '$j = decode_json($_);
-	print "$j->{subject} $j->{askers}\n" if $j->{askers}' | sort)" 'and who sends each request'
-run ployzctl schema --all
-exits 0 'ployzctl schema --all'
-printf '%s\n' "$out" | schema_fields >"$work/programs"
-page_fields >"$work/page"
-ok 'it has fields' test -s "$work/programs"
-is "$(diff "$work/page" "$work/programs")" '' 'ployz-wire(7) has every field'
 run ployzctl --json schema head
 like "$out" '"schema":"head"' 'a schema in JSON'
 run ployzctl schema hed

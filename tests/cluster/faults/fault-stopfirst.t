@@ -2,7 +2,7 @@
 # test: long, 60 s; needs: clients
 # Tests faults in the window of a stop-first update: its old instance is drained or stopped, its candidate starts or is
 # ready, and the deploy has not committed. Then the holder, its lease, the participant, or several of them are lost.
-# Without a further command the committed instance runs again within 45 s (presumed abort, agentd(8)), and its candidate
+# Without a further command the committed instance runs again within 45 s (agentd/deploy/abort.c), and its candidate
 # does not run beside it. Afterwards the next deploy succeeds. All points of a victim run at the same time, each in its
 # own namespace.
 #
