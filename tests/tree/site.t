@@ -15,7 +15,7 @@ is "$(for source in docs/*.md man/*.[1-9]; do
 	grep -qF "<li><a href=\"${source%.md}.html\"" "$site/index.html" || echo "$source"
 done)" '' 'its menu has every guide and manual page'
 is "$(perl tests/tree/site.pl "$site" 2>&1)" '' 'every link leads to a file and an anchor'
-ok 'a guide links to a manual page that it names' has_link docs/daily.html ../man/ployzctl.1.html 'ployzctl(1)'
+ok 'a guide links to a manual page that it names' has_link docs/daily.html ../man/agentd.8.html 'agentd(8)'
 ok 'a manual page links to another' has_link man/ployz.8.html meshd.8.html 'meshd(8)'
 ok 'and to a guide' has_link man/ployz.8.html ../docs/data.html ''
 

@@ -4,8 +4,8 @@
 # changes of the clocks. SEED selects other expressions.
 #
 # Each expression is compared twice. First systemd computes in the zone, and every difference must be one that "Times" in
-# ployzctl(1) states. Then systemd computes only the matching dates and times, this file applies the manual's rules to them
-# with the zones of the C library, and there must be no difference.
+# ployzctl-schedule(1) states. Then systemd computes only the matching dates and times, this file applies the manual's rules
+# to them with the zones of the C library, and there must be no difference.
 use strict;
 use warnings;
 use IPC::Open2;
