@@ -11,7 +11,7 @@ class Event:
     title: str
     repeated = False  # timers decide the result, so the median of several rounds counts
     timed = True  # the time until the replicas are back has a limit
-    machine_dies = False  # the requests in flight do not count against Ployz
+    ends_requests = False  # the requests in flight do not count against Ployz
     gateway_returns = True  # the event lasts until the machine's gateway serves
     restarts_in_place = False  # a system could take an event soon after a start for a crash loop
 
@@ -38,6 +38,7 @@ class Event:
 
 class Kill(Event):
     title = 'a replica is killed'
+    ends_requests = True
     restarts_in_place = True
 
     async def cause(self) -> None:
@@ -91,7 +92,7 @@ class Reboot(Event):
 class PowerCut(Event):
     title = 'a machine loses power'
     repeated = True
-    machine_dies = True
+    ends_requests = True
     gateway_returns = False
 
     async def cause(self) -> None:

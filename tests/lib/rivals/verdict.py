@@ -38,8 +38,8 @@ class Row:
     def has_more_failures(self) -> bool:
         if not self.is_complete():
             return False
-        dies = EVENTS[self.event].machine_dies
-        counted = median(sample.failed - (sample.in_flight if dies else 0) for sample in self.samples['ployz'])
+        excused = EVENTS[self.event].ends_requests
+        counted = median(sample.failed - (sample.in_flight if excused else 0) for sample in self.samples['ployz'])
         return counted > MARGIN * min(map(self.failed, RIVALS))
 
     def is_slower(self) -> bool:

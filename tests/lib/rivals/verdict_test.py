@@ -10,7 +10,8 @@ from verdict import Results, Row, Sample
 RIVALS = {'nomad': [Sample(100, 2, 30)], 'swarm': [Sample(200, 2, 10)]}
 ROWS = [  # the event, the rounds of Ployz, more failures, slower
     ('kill', [Sample(110, 0, 12)], False, False),
-    ('kill', [Sample(111, 1, 12)], True, False),
+    ('kill', [Sample(111, 1, 12)], False, False),
+    ('kill', [Sample(112, 1, 12)], True, False),
     ('kill', [Sample(0, 0, 12.1)], False, True),
     ('docker', [Sample(0, 0, math.inf)], False, True),
     ('drain', [Sample(0, 0, 60)], False, False),
