@@ -41,15 +41,16 @@ begin_build() {
 	mkdir "$new"
 }
 
-# unpack PACKAGES: unpacks the packages and their dependencies into $new/packages, without running their installation
-# scripts.
+# unpack PACKAGES [SUITE]: unpacks the packages and their dependencies into $new/packages, without running their
+# installation scripts.
 unpack() {
+	suite=${2:-trixie}
 	mirror=$(apt-get indextargets --format "\$(SITE)" 'Created-By: Packages' 'Origin: Debian' 'Label: Debian' |
 		head -n 1)
 	[ -n "$mirror" ] || refuse "cannot find a Debian mirror: apt has no lists of one; run \`apt-get update\`"
-	mmdebstrap --variant=extract --mode=root --include="base-files,libc-bin,busybox-static,$1" trixie "$new/packages" \
-		"deb [signed-by=$KEYRING] $mirror trixie main" >"$new/log" 2>&1 </dev/null ||
-		refuse "cannot fetch Debian 13's packages from $mirror: $(tail -n 12 "$new/log")"
+	mmdebstrap --variant=extract --mode=root --include="base-files,libc-bin,busybox-static,$1" "$suite" "$new/packages" \
+		"deb [signed-by=$KEYRING] $mirror $suite main" >"$new/log" 2>&1 </dev/null ||
+		refuse "cannot fetch the packages of Debian $suite from $mirror: $(tail -n 12 "$new/log")"
 }
 
 # copy_programs TO FILE…: copies programs and modules with their libraries from the current directory, and adds the

@@ -74,6 +74,9 @@ need-agents need-arm64 need-bench need-certbot need-clients need-example need-ht
 need-feeds-image need-blog-image need-desk-image: need-%-image: need-example
 	@examples/$*/image --tar >/dev/null
 
+need-postgres-images: need-example
+	@tests/cluster/compose/postgres-image 15 >/dev/null && tests/cluster/compose/postgres-image 17 >/dev/null
+
 need-versus-images: need-example
 	@tests/cluster/versus/image >/dev/null
 
