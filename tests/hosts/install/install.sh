@@ -86,6 +86,20 @@ name() {
 	done
 }
 
+# Runs a CA in the workstation's network, for which every name leads to m1. The root of its directory is ~/ca.pem, and that
+# of its certificates $work/roots.pem. Needs tests/cluster/https/supply.sh.
+ca_start() {
+	supply_pem ca.example
+	cp "$work/certificate" "$home/ca.pem"
+	printf '{"pebble":{"listenAddress":":14000","managementListenAddress":":14001","httpPort":80,"tlsPort":443,"certificate":"%s","privateKey":"%s"}}' \
+		"$work/ca.example.pem" "$work/ca.example.pem" >"$work/pebble.json"
+	start "$work/dns.log" nsenter --target "$(lab_pid m4/init)" --net pebble-challtestsrv -dns01 127.0.0.1:8053 \
+		-http01 '' -https01 '' -tlsalpn01 '' -defaultIPv4 10.9.0.1 -defaultIPv6 ''
+	start "$work/pebble.log" nsenter --target "$(lab_pid m4/init)" --net env PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 PEBBLE_AUTHZREUSE=0 \
+		pebble -config "$work/pebble.json" -dnsserver 127.0.0.1:8053
+	within 60 outside curl -sf --cacert "$home/ca.pem" --resolve ca.example:14001:10.9.0.4 -o "$work/roots.pem" \
+		https://ca.example:14001/roots/0 || bail "pebble has not started: $(cat "$work/pebble.log")"
+}
 nats_version() { # nats_version MACHINE [store]: prints that of the running local bus, or of the store.
 	on "$1" sh -c '"/proc/$(systemctl show --property=MainPID --value "ployz-$1")/exe" --version' sh "${2-nats}" 2>&1
 }
