@@ -307,7 +307,7 @@ static const struct input_key keys[] = {
 	{ "service", "check_ports",
 	  "TCP ports on which a new instance must accept connections if an old one does\n"
 	  "The ports of `routes` and `publish` are checked too. A change replaces no container.\n"
-	  "In a deploy, promotion or rollback of a service without a probe of its own, the new "
+	  "At a deploy, promotion or rollback of a service without a probe of its own, the new "
 	  "instance must also answer `GET /` with a status below 500 if the old one does. A "
 	  "restore makes no such test. The request is sent for an http route, and if the port or "
 	  "that of its tcp route is a web port: 80-89, 1337, 1880, 2368, 3000-3099, 4000-4099, "
@@ -400,7 +400,7 @@ static const struct input_key keys[] = {
 	{ "publish", "address",
 	  "an IP address of the machine; `0.0.0.0` opens the port to other computers\n"
 	  "Without it, the port is open only on loopback, unlike in Compose. The setting "
-	  "`publish-address` of ployz(8) changes that.",
+	  "`publish-address` of agentd(8) changes that.",
 	  STRING("^[0-9a-f:.]+$") },
 
 	{ "route_spec", "http", "a route by host and path", NULL },
@@ -663,7 +663,7 @@ static const struct input_key keys[] = {
 	  "its services for the final pass.\n"
 	  "`dir` is a plain directory of the container engine. Its snapshots and branches freeze "
 	  "the writers for the last changes, and on XFS or btrfs they share the blocks of up to "
-	  "10,000 files. `btrfs` is a subvolume in the `btrfs-pool` of ployz(8): a snapshot is "
+	  "10,000 files. `btrfs` is a subvolume in the `btrfs-pool` of agentd(8): a snapshot is "
 	  "atomic, and a move sends only the changed blocks. Its services run only on machines "
 	  "that have a pool.",
 	  NULL },

@@ -23,7 +23,7 @@ struct tail {
 	struct logs_output output;
 	struct map sources; /* machine → struct source */
 	struct timer *timer;
-	int64_t dropped; /* lines of which the page has not been told */
+	int64_t dropped; /* lines of which the page has not been notified */
 };
 
 /* Consumes the reference to `event`. */

@@ -184,7 +184,7 @@ static int gather_urls(struct ployzctl *ctl, _unused_ char *const *arguments, js
 		r = await_machine(ctl, SUBJECT_ROUTED_ROUTES, ctl->local,
 				  &(struct routes_request){ .brief = true }, USAGE_USEC,
 				  (void *)&list, failure);
-	if (r < 0)
+	if (r != 0)
 		return r;
 	*ret = json_pack("{s:o, s:o, s:{}}", "http", json_utf8(list->http), "https",
 			 json_utf8(list->https), "routes");

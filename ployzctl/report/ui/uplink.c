@@ -93,7 +93,7 @@ bool uplink_survives_end(struct uplink *uplink)
 	return true;
 }
 
-/* Only a refusal tells more than the loss itself. */
+/* Only a refusal explains more than the loss itself. */
 static void take_failure(struct uplink *uplink, const struct failure *failure, bool is_refusal)
 {
 	if (is_refusal && !streq(uplink->loss, failure->message)) {

@@ -578,7 +578,7 @@ static void try_diffs(void)
 		_cleanup_free_ char *text = NULL;
 
 		release_diff(from, to, DIFF_VALUES, &differences);
-		text = PRINTED(differences_print, &differences);
+		text = PRINTED(differences_print, &differences, DIFF_VALUES);
 		is(text, diffs[i].expected, diffs[i].name);
 	}
 }

@@ -3,7 +3,7 @@ import { now, setClock, uncoloured } from './format.js';
 /** @import { Head, Member, Region, Instances, Deploy, Line, Usage, Topics } from './model.js' */
 
 const RETRY_MS = 1000;
-const FIRST_RETRY_MS = 50; // the answer tells why an open stream has ended
+const FIRST_RETRY_MS = 50; // the answer states why an open stream has ended
 const SILENCE_MS = 5000; // ployzctl sends an event every second
 const TOO_MANY_PAGES = 429;
 const MOVING = 503;
