@@ -27,7 +27,7 @@ static const struct config_row rows[] = {
 	  0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
 	  "read a token from stdin, join its cluster, and exit\n"
-	  "`ployzctl join` runs this. A machine that is not admitted is left as it was.",
+	  "ployzctl `join` runs this. A machine that is not admitted is left as it was.",
 	  0, 0 },
 	{ "logins", CONFIG_STRING, offsetof(struct meshd_config, logins), NULL, "FILE",
 	  "give the local bus the operators in this file of the runtime directory, and exit", 0,
@@ -43,8 +43,8 @@ static const struct config_row rows[] = {
 	  0, 0 },
 	{ "name", CONFIG_STRING, offsetof(struct meshd_config, name), NULL, "NAME",
 	  "name of this machine, if it has no member record yet (default: the host name)\n"
-	  "The name is converted to a valid one, and gets a number if it is taken. `ployzctl "
-	  "machine rename` changes the name of a member.",
+	  "The name is converted to a valid one, and gets a number if it is taken. ployzctl "
+	  "`machine rename` changes the name of a member.",
 	  0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
@@ -74,7 +74,7 @@ static const struct config_row rows[] = {
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
 	  "kind of mesh device: auto, kernel, userspace or none\n"
 	  "`userspace` is wireguard-go, `auto` prefers the kernel, and `none` is for a cluster "
-	  "of one machine. `ployzctl init` and `ployzctl join` write this key if it is missing.",
+	  "of one machine. ployzctl `init` and ployzctl `join` write this key if it is missing.",
 	  0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
 	  "with --init or --join: `wireguard` value to use and save if none is configured\n"

@@ -46,8 +46,8 @@ static const struct config_row rows[] = {
 	{ "gateway-ipv6", CONFIG_STRING, offsetof(struct routed_config, gateway_ipv6), NULL,
 	  "ADDRESS",
 	  "IPv6 address on which the gateway also listens, with the same ports; :: for all\n"
-	  "`::` applies only to the ports that are open on all IPv4 addresses, and `ployzctl "
-	  "init` and `ployzctl join` set it. The option is ignored if the kernel has no IPv6. If "
+	  "`::` applies only to the ports that are open on all IPv4 addresses, and ployzctl "
+	  "`init` and ployzctl `join` set it. The option is ignored if the kernel has no IPv6. If "
 	  "a port cannot be opened, the gateway keeps to IPv4 and reports a problem.",
 	  0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
@@ -77,7 +77,7 @@ static const struct config_row rows[] = {
 	{ "gateway-wait", CONFIG_BOOL, offsetof(struct routed_config, gateway_wait), NULL, NULL,
 	  "open the HTTP ports only when a route needs them, and they are free\n"
 	  "The ports never open before the commit of a takeover. With a fallback for HTTP, they "
-	  "open as soon as they are free. `ployzctl init` sets this if a container has such a "
+	  "open as soon as they are free. ployzctl `init` sets this if a container has such a "
 	  "port.",
 	  0, 0 },
 	{ "gateway-fallback-http", CONFIG_STRING, offsetof(struct routed_config, fallback.http),

@@ -32,7 +32,7 @@ static int check_record(const struct records *records, const char *ns, const cha
 		xasprintf("choose two revisions from `ployzctl ns history %s`", ns);
 
 	if (!record)
-		return session_refuse(FAILURE_NOT_FOUND, list,
+		return session_refuse(FAILURE_INVALID, list,
 				      "cannot compare deploy %s: namespace %s has no record of it",
 				      deploy, ns);
 	if (record->changed)

@@ -374,7 +374,7 @@ static const struct key service_keys[] = {
 	      "owner. An unchanged file keeps its committed owner and mode.\n"
 	      "A relative path of an empty or absent directory becomes the volume `dir-PATH`. "
 	      "Once the cluster has that volume, the directory is not read; exchange files with "
-	      "`ployzctl cp`. A relative path that is larger, or writable with binary files or "
+	      "ployzctl `cp`. A relative path that is larger, or writable with binary files or "
 	      "only subdirectories, is refused with the command that imports it."),
 	READ("volumes_from", TEXTS),
 	COPY("working_dir", TEXT, "working_dir"),
@@ -420,7 +420,7 @@ static const struct key content_keys[] = {
 	REFUSE("driver", "write `file` or `environment`"),
 	REFUSE("driver_opts", "write `file` or `environment`"),
 	READ("environment", TEXT),
-	READ("external", ANY, "the value comes from `ployzctl secret set`"),
+	READ("external", ANY, "the value comes from ployzctl `secret set`"),
 	READ("file", TEXT,
 	     "stored byte for byte\n"
 	     "A secret's file of one line with a byte order mark or a carriage return is stored "

@@ -27,7 +27,7 @@ static const struct config_row add_rows[] = {
 	  "limit the new operator to these comma-separated namespaces", 0, 0 },
 	{ "from", CONFIG_STRING, offsetof(struct context_options, from), NULL, "FILE",
 	  "use the operator in this file from `operator add`; the ssh account needs no privilege\n"
-	  "The account may be limited to the command `ployzctl context serve`.",
+	  "The account may be limited to the command ployzctl `context serve`.",
 	  0, 0 },
 	{ "ssh-option", CONFIG_STRV, offsetof(struct context_options, ssh), NULL, "OPTION",
 	  "pass this option to ssh with -o; may be repeated\n"

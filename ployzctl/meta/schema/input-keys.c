@@ -24,7 +24,7 @@ static const struct input_key keys[] = {
 	{ "manifest", "volumes",
 	  "the volumes by name\n"
 	  "A name without a value, such as `data:`, is a volume with all defaults. A volume that "
-	  "is removed from the manifest keeps its data until `ployzctl volume rm`.",
+	  "is removed from the manifest keeps its data until ployzctl `volume rm`.",
 	  "{'maxProperties':256}" },
 	{ "manifest", "grants",
 	  "other namespaces that may have routes to paths below a host, or to hosts below a "
@@ -37,20 +37,20 @@ static const struct input_key keys[] = {
 	  "The next deploy of that project is refused if one of them is not set.",
 	  NULL },
 	{ "manifest", "branch_env",
-	  "the variables that `ployzctl branch --env` has set\n"
+	  "the variables that ployzctl `branch --env` has set\n"
 	  "ployzctl writes this key, and copies it to each later revision of the branch.",
 	  NULL },
 
 	{ "service", "image",
 	  "the image, by tag, digest or id\n"
 	  "A tag is resolved once per deploy, to the newest build that any machine has under it; "
-	  "see placerd(8). For a private image, run `ployzctl registry login`. Credentials "
+	  "see placerd(8). For a private image, run ployzctl `registry login`. Credentials "
 	  "protect only the pull: every namespace can run an image that is already on a machine "
 	  "of the cluster.",
 	  PATTERN("^[A-Za-z0-9][A-Za-z0-9._/:@+-]*$") },
 	{ "service", "replicas",
 	  "number of instances, from 0 to 1000, or `global` for one on each eligible machine\n"
-	  "With 0, the service keeps its volumes. `ployzctl scale` then starts the image that the "
+	  "With 0, the service keeps its volumes. ployzctl `scale` then starts the image that the "
 	  "service last ran, unless `image` has changed.",
 	  NULL },
 	{ "service", "command", "replaces the image's command; an empty list clears it", NULL },
@@ -187,7 +187,7 @@ static const struct input_key keys[] = {
 	  "longer than the readiness deadline. A finished instance keeps its container, its "
 	  "output and its reserved resources, and gets no traffic and no address record.\n"
 	  "The service runs again whenever it gets a new instance: when a deploy or rollback "
-	  "changes its container, on `ployzctl restart`, when it moves, in a branch, and in the "
+	  "changes its container, on ployzctl `restart`, when it moves, in a branch, and in the "
 	  "next deploy after its container was removed. A failover runs it again only if the data "
 	  "lacks its last run.",
 	  NULL },
@@ -421,7 +421,7 @@ static const struct input_key keys[] = {
 	  NULL },
 	{ "http_route", "tls",
 	  "source of the certificate, or `passthrough`; absent: `off`\n"
-	  "`auto` uses the CA of `ployzctl acme set`. `local` uses the cluster's own CA, as "
+	  "`auto` uses the CA of ployzctl `acme set`. `local` uses the cluster's own CA, as "
 	  "`auto` does for `.localhost` and `.internal`. `{secret: NAME}` is a secret with a "
 	  "certificate, its chain and its key in PEM format. This key, `plain` and `hsts` apply "
 	  "to all routes of their hosts.\n"
@@ -570,7 +570,7 @@ static const struct input_key keys[] = {
 	  "Create the path first, or list it in `create_paths`. If it is missing, the deploy "
 	  "fails on Docker, while Podman may create an empty directory.\n"
 	  "Its data is never copied, so a replacement stays on its machine if it can. To leave a "
-	  "writable path behind, a deploy needs `--accept-hidden-data`, and `ployzctl migrate` "
+	  "writable path behind, a deploy needs `--accept-hidden-data`, and ployzctl `migrate` "
 	  "needs `--leave-paths`.",
 	  STRING(FILE_PATH) },
 	{ "mount", "target", "absolute path in the container", STRING(FILE_PATH) },
@@ -639,7 +639,7 @@ static const struct input_key keys[] = {
 	  NULL },
 
 	{ "rehearsal_test", "command",
-	  "runs in the first replica of the copy, as with `ployzctl exec`, and never in "
+	  "runs in the first replica of the copy, as with ployzctl `exec`, and never in "
 	  "production\n"
 	  "It passes if it exits with 0, and must pass again on the same data.",
 	  NULL },
@@ -654,7 +654,7 @@ static const struct input_key keys[] = {
 	  "instances may write to it, and old and new ones may overlap.\n"
 	  "Either kind is created on the machine of the first service that mounts it. If the "
 	  "others can run only on some machines, give all of them the same `placement`. A deploy "
-	  "never moves a volume; `ployzctl migrate` does.",
+	  "never moves a volume; ployzctl `migrate` does.",
 	  NULL },
 	{ "volume", "driver",
 	  "how the machine stores the volume\n"
@@ -688,7 +688,7 @@ static const struct input_key keys[] = {
 	  "whether each deploy, promotion or rollback that changes the namespace first takes a "
 	  "snapshot\n"
 	  "The snapshots of all such volumes show one instant before any `pre_deploy`, and "
-	  "`ployzctl rollback --with-data` returns to them. The manifest that is being deployed "
+	  "ployzctl `rollback --with-data` returns to them. The manifest that is being deployed "
 	  "decides, and a deploy that cannot take the snapshot fails. A scale, a restart, a heal "
 	  "and a drain take none and remove none. A shared volume cannot have it.",
 	  NULL },

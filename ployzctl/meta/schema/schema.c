@@ -1,7 +1,5 @@
 /* `ployzctl schema`: prints the subjects, the wire objects and the JSON Schemas, using the same
  * tables as the daemons. */
-#include <inttypes.h>
-
 #include "ployzctl/meta/schema/schema.h"
 
 #define LIST_JSON_SCHEMAS "`ployzctl schema --json-schema` for a list"
@@ -24,57 +22,6 @@ static const struct config_row schema_rows[] = {
 	CONFIG_END,
 };
 const struct verb_options options_schema = { schema_rows, sizeof(struct schema_options), NULL };
-
-static void add_range(struct strbuf *text, const struct codec_field *field)
-{
-	if (!field->min && !field->max)
-		return;
-	if (field->max == INT64_MAX)
-		strbuf_printf(text, " from %" PRId64, field->min);
-	else
-		strbuf_printf(text, " %" PRId64 " to %" PRId64, field->min, field->max);
-}
-
-static void add_names(struct strbuf *text, const struct codec_field *field)
-{
-	for (const char *const *name = field->names; *name; name++)
-		strbuf_printf(text, "%s%s", name == field->names ? "" : " | ", *name);
-}
-
-char *schema_type(const struct codec_field *field)
-{
-	static const char *const names[] = {
-		[CODEC_STRING] = "string",
-		[CODEC_NAME] = "name",
-		[CODEC_BOOL] = "boolean",
-		[CODEC_INT] = "integer",
-		[CODEC_REAL] = "number",
-		[CODEC_ENUM] = "",
-		[CODEC_DURATION] = "duration",
-		[CODEC_SIZE] = "bytes",
-		[CODEC_STRV] = "list of string",
-		[CODEC_PAIRS] = "map of string",
-		[CODEC_STRUCT] = "object ",
-		[CODEC_POINTER] = "object ",
-		[CODEC_LIST] = "list of ",
-		[CODEC_MAP] = "map of ",
-		[CODEC_CUSTOM] = "",
-	};
-	struct strbuf text = STRBUF_INIT;
-
-	strbuf_puts(&text, names[field->type]);
-	if (field->type == CODEC_INT)
-		add_range(&text, field);
-	else if (field->type == CODEC_STRING && field->max)
-		strbuf_printf(&text, " of at most %" PRId64 " bytes", field->max);
-	else if (field->type == CODEC_ENUM)
-		add_names(&text, field);
-	else if (field->type == CODEC_CUSTOM)
-		strbuf_puts(&text, field->custom->type);
-	else if (field->schema)
-		strbuf_puts(&text, field->schema->name);
-	return strbuf_steal(&text);
-}
 
 static json_t *field_json(const struct codec_field *field)
 {

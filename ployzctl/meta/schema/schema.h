@@ -22,6 +22,9 @@ struct generator {
 /* Returns every wire schema once, each followed by the schemas that it refers to. The caller owns
  * the list. */
 const struct codec_schema **schema_list(size_t *ret_count);
+/* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
+ * result. */
+char *schema_type(const struct codec_field *field);
 /* Parses constant JSON text, in which a single quote stands for a double one. */
 json_t *generator_literal(const char *text);
 /* Returns a reference to the object's definition, which it adds on the first call. */
@@ -98,9 +101,6 @@ json_t *output_all(void);
 
 /* --- schema.c */
 
-/* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
- * result. */
-char *schema_type(const struct codec_field *field);
 extern const struct verb_options options_schema;
 int verb_schema(struct ployzctl *ctl, const struct command *command);
 

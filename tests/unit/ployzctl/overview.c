@@ -98,12 +98,14 @@ static void test_kinds(const struct status *status)
 static void test_failures(struct status status)
 {
 	static const char *const texts[] = {
-		"'deploy':'old','namespace':'blog','phase':'failed'," OLD,
-		"'deploy':'last','namespace':'blog','phase':'failed'," OLD,
-		"'deploy':'snapshot','namespace':'blog','phase':'done'," RECENT,
-		"'deploy':'forgotten','namespace':'never','phase':'refused'," OLD,
-		"'deploy':'mended','namespace':'shop','phase':'failed'," RECENT,
-		"'deploy':'good','namespace':'shop','phase':'done','changed':true," RECENT,
+		"'deploy':'old','epoch':1,'namespace':'blog','phase':'failed'," OLD,
+		"'deploy':'last','epoch':2,'namespace':'blog','phase':'failed'," OLD,
+		"'deploy':'snapshot','epoch':3,'verb':'snapshot','namespace':'blog','phase':'done'"
+		"," RECENT,
+		"'deploy':'forgotten','epoch':4,'namespace':'never','phase':'refused'," OLD,
+		"'deploy':'mended','epoch':5,'namespace':'shop','phase':'failed'," RECENT,
+		"'deploy':'good','epoch':6,'namespace':'shop','phase':'done','changed':"
+		"true," RECENT,
 	};
 	_cleanup_(overview_freep) struct overview *overview = overview_new(NULL);
 	_cleanup_(records_clear) struct records records = { 0 };
